@@ -98,6 +98,13 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
         "plugin": "0.1.0",
         "supervisor": "4.3.0",
         "python": "3.11.2",
+        "classic": {
+            "plugin_file": "b.conf",
+            "plugin_options": ("event_port",),
+            "repeated": (),
+            "http_port": 9001,
+            "directory": "/srv",
+        },
     }
     hello = decode_stream(plugin.frame({"type": "hello", **content}))
     assert isinstance(hello, HelloFrame)

@@ -183,10 +183,10 @@ FINDINGS = {
         "but agents need keys to communicate over the network (with alpha:65001, "
         "<beta>192.0.2.2:65001). Run 'supvisors keys init'.",
     ),
-    f"{BASE}event_port = 65002\n": (
-        "warning",
-        ":8: [rpcinterface:supvisors] event_port = '65002': this option is ignored in this "
-        "section. Move it to [supvisors].",
+    f"{BASE}auto_fence = true\n[supvisors]\nauto_fence = false\n": (
+        "fault",
+        ":10: [supvisors] auto_fence = 'false': this option is set in both [supvisors] and "
+        "[rpcinterface:supvisors]. Remove one of the two lines.",
     ),
     f"{BASE}xmlrpc_commands = lan\n": (
         "fault",
@@ -201,10 +201,10 @@ FINDINGS = {
         "that is opened in a browser on this host. Set username and password, or use only "
         "[unix_http_server].",
     ),
-    f"{BASE}colour = red\n": (
-        "warning",
-        ":8: [rpcinterface:supvisors] colour = 'red': this option is ignored in this section. "
-        "Remove it.",
+    f"{BASE}auto_fense = true\n": (
+        "fault",
+        ":8: [rpcinterface:supvisors] auto_fense = 'true': unknown option. If you meant "
+        "auto_fence, correct the name.",
     ),
     f"{BASE}[supervisors]\nevent_port = 65002\n": (
         "warning",
@@ -456,6 +456,8 @@ def test_json_output_summarises_a_valid_file(tmp_path: Path, free_port: int) -> 
         "no_failover": [],
         "summary": {
             "address": "alpha",
+            "addresses": ["alpha"],
+            "managed": [],
             "event_host": "127.0.0.1",
             "event_port": free_port,
             "programs": {"db": ["db"], "web": ["web"]},

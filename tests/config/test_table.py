@@ -28,6 +28,7 @@ NAMES = """
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
     statistics cluster cluster_name cluster_credentials cluster_cert cluster_key cluster_ca consoles
+    core
 """
 
 GOOD: list[tuple[str, str, Any]] = [
@@ -48,6 +49,7 @@ GOOD: list[tuple[str, str, Any]] = [
     ("tick_period", "60", 60),
     ("inactivity_ticks", "2", 2),
     ("quorum", "3", 3),
+    ("core", "alpha, beta", ("alpha", "beta")),
     ("directors", "alpha , beta,alpha", ("alpha", "beta")),
     ("starting_strategy", "less_loaded", StartingStrategy.LESS_LOADED),
     ("starting_strategy", "MOST_LOADED", StartingStrategy.MOST_LOADED),
@@ -105,6 +107,7 @@ BAD = [
     ("tick_period", "61", "not in the range from 1 to 60"),
     ("inactivity_ticks", "1", "not in the range from 2 to 720"),
     ("quorum", "0", "not in the range from 1 to 1000"),
+    ("core", "alpha,", "the list has an empty item"),
     ("directors", "alpha,,beta", "the list has an empty item"),
     ("starting_strategy", "CONF", "not one of the allowed values"),
     ("conciliation_strategy", "KILL", "not one of the allowed values"),
@@ -124,7 +127,7 @@ def test_option_table_lists_every_option_once() -> None:
 
 def test_every_settings_field_has_a_configuration_option() -> None:
     fields = {option.field or option.name for option in OPTIONS}
-    assert fields | {"local", "quorum_follows", "removed"} == {
+    assert fields | {"local", "quorum_follows", "host_aliases", "removed"} == {
         field.name for field in dataclasses.fields(Settings)
     }
 

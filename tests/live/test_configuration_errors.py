@@ -35,7 +35,7 @@ def check_refused(host: LiveHost, *fragments: str) -> None:
     assert host.info("camera")["statename"] == "RUNNING"
     with pytest.raises(Fault) as fault:
         host.rpc().supvisors.get_supvisors_state()
-    line = next(line for line in host.log().splitlines() if f"[supvisors] {fragments[0]}" in line)
+    line = next(line for line in host.log().splitlines() if f"supvisors] {fragments[0]}" in line)
     agent_line = next(
         line for line in host.agent_log().splitlines() if "invalid configuration" in line
     )
@@ -153,13 +153,13 @@ def test_manual_start_reports_an_unfixed_configuration_error_again(host: LiveHos
     check_refused(host, "event_port")
 
 
-def test_unknown_option_in_the_rpcinterface_section_is_logged(host: LiveHost) -> None:
+def test_unknown_option_in_the_rpcinterface_section_is_rejected(host: LiveHost) -> None:
     host.write(CAMERA)
     text = host.conf.read_text()
     factory = "supvisors.plugin:make_supvisors_rpcinterface\n"
-    host.conf.write_text(text.replace(factory, f"{factory}event_port = 65002\n"))
-    host.start()
-    assert "option 'event_port' in [rpcinterface:supvisors] is ignored" in host.log()
+    host.conf.write_text(text.replace(factory, f"{factory}colour = red\n"))
+    host.start(ready=False)
+    check_refused(host, "colour", "[rpcinterface:supvisors] colour = 'red': unknown option")
 
 
 def test_options_are_read_from_included_files_and_expanded(

@@ -133,7 +133,8 @@ def test_failed_expansion_affects_only_its_own_option(written: str, why: str) ->
 
 def test_collect_succeeds_when_the_configuration_directory_is_unknown() -> None:
     parser = parser_of("[supvisors]\nlogfile = %(here)s/log\n")
-    assert collect(parser, None, None, {}) == ExpandedOptions("", {"logfile": "None/log"}, {})
+    collected = collect(parser, None, None, {}, directory="/")
+    assert collected == ExpandedOptions("", {"logfile": "/None/log"}, {})
 
 
 # --- loads_plugin --------------------------------------------------------------------------

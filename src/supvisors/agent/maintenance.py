@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import importlib.util
 import json
+import os
 import re
 import sys
 from collections.abc import Awaitable, Callable
@@ -52,7 +53,9 @@ class HostMaintenance:
             return _result(versions(self._hello, *_installed()))
         if action == "check":
             if self._check is None or self._check.done():
-                self._check = asyncio.create_task(_check(self._hello.conf))
+                self._check = asyncio.create_task(
+                    _check(self._hello.conf, self._hello.classic.directory)
+                )
             return await self._check
         done = await (do(action, digest=argument) if action == "update" else do(action))
         if done.fault:
@@ -119,10 +122,12 @@ def _file_of(package: str, name: str) -> str:
         return ""
 
 
-async def _check(conf: str) -> DoneFrame:
+async def _check(conf: str, directory: str) -> DoneFrame:
+    """Run `supvisors check` in `directory`, from which relative paths in the options start."""
     hint = f"run 'supvisors check {conf}' on that host"
     try:
-        out, errors = await _run(sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
+        command = (sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
+        out, errors = await _run(*command, cwd=directory if os.path.isdir(directory) else None)
     except TimeoutError:
         return _failed(
             f"the configuration check timed out after {_CHECK_TIMEOUT_S} s. Hint: {hint}"
@@ -144,10 +149,10 @@ def _finding(reported: dict[str, Any]) -> FindingBody:
     return FindingBody(severity=reported["severity"], text=str(problem))
 
 
-async def _run(*command: str) -> tuple[bytes, bytes]:
+async def _run(*command: str, cwd: str | None = None) -> tuple[bytes, bytes]:
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
-        *command, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe
+        *command, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe, cwd=cwd
     )
     try:
         return await asyncio.wait_for(process.communicate(), _CHECK_TIMEOUT_S)

@@ -88,11 +88,15 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
             where=_where(hello),
             identifier=hello.identifier,
             host=host_facts(),
+            classic=hello.classic,
         )
     except ConfigError as error:
         raise _startup_error(error.problems) from error
     for warning in warnings:
-        log.write("warn", "configuration warning", [("message", warning)])
+        if warning.is_note:
+            log.write("info", "configuration note", [("message", warning)])
+        else:
+            log.write("warn", "configuration warning", [("message", warning)])
     return settings
 
 
@@ -355,4 +359,4 @@ def _startup_error(problems: Sequence[ConfigProblem]) -> StartupError:
 
 
 def _where(hello: HelloFrame) -> Where:
-    return locate_in_files(hello.file)
+    return locate_in_files(hello.file, hello.classic.plugin_file)

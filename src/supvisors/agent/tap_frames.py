@@ -12,6 +12,7 @@ from typing import Literal
 import msgspec
 
 from supvisors.api.roles import Role
+from supvisors.config.classic import NO_CONTEXT, ClassicContext
 from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -75,6 +76,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
         probe_secret: the secret for liveness probes that a previous agent has set, or ''.
         conf: the path of supervisord's main configuration file.
         plugin, supervisor, python: the versions that supervisord is running.
+        classic: the facts on which the options of classic Supvisors depend.
     """
 
     v: int
@@ -91,6 +93,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     plugin: str = ""
     supervisor: str = ""
     python: str = ""
+    classic: ClassicContext = NO_CONTEXT
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):

@@ -35,6 +35,7 @@ GROUPS: Final = {
         "init": CommandRow("commands.init", "Set up Supvisors on the first host of a cluster."),
         "check": CommandRow("commands.check", "Check a supervisord.conf for errors."),
         "rules": CommandRow("commands.rules", "Show, check or change the rules of applications."),
+        "migrate": CommandRow("commands.migrate", "Convert a configuration of classic Supvisors."),
         "version": CommandRow("commands.version", "Show the installed version of Supvisors."),
     },
     "Monitor": {

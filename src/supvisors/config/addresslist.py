@@ -15,6 +15,8 @@ from dataclasses import dataclass
 _ENTRY = re.compile(r"(?:<(?P<name>[^<>]*)>)?(?P<host>\[[^\[\]]*\]|[^:\[\]<>]*)(?::(?P<port>.*))?")
 _NAME = re.compile(r"\w[\w.-]*")
 _DIGITS_AND_DOTS = re.compile(r"[0-9.]+")
+#: The default value of supervisord's `identifier` option.
+UNNAMED = "supervisor"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,12 @@ class AddressEntry:
         host = f"[{self.host}]" if ":" in self.host else self.host
         name = f"<{self.name}>" if self.name.lower() != self.host else ""
         return f"{name}{host}" + (f":{self.port}" if self.port else "")
+
+    @property
+    def as_option(self) -> str:
+        """The text that is parsed as exactly this entry. Unlike `str()`, it keeps a name's case."""
+        text = str(self)
+        return text if self.name == self.host or text.startswith("<") else f"<{self.name}>{text}"
 
 
 @dataclass(frozen=True, slots=True)

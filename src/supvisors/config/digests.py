@@ -22,6 +22,7 @@ SHARED: Final = (
     "synchro_timeout_s",
     "quorum",
     "directors",
+    "core",
     "starting_strategy",
     "conciliation_strategy",
 )

@@ -10,6 +10,15 @@ import functools
 import re
 from collections.abc import Callable
 
+from supvisors.config.problem import PLUGIN_SECTION, SECTION
+
+#: The names that classic Supvisors has for current options.
+CLASSIC_NAMES = {
+    "address_list": ("supvisors_list",),
+    "labels": ("stereotypes",),
+    "core": ("core_identifiers", "force_synchro_if"),
+    "statistics": ("stats_enabled",),
+}
 #: Maps an option's name to its file and line. The line is None if the option is not set.
 Where = Callable[[str], tuple[str, int | None]]
 
@@ -46,8 +55,10 @@ def locate(text: str, section: str, option: str = "") -> int | None:
     return found
 
 
-def locate_in_files(*files: str, section: str = "supvisors") -> Where:
+def locate_in_files(*files: str, section: str = SECTION) -> Where:
     """Return a function that locates the options of a section. It reads the files on first use.
+
+    An option of `[supvisors]` is also found in `[rpcinterface:supvisors]`, and by its classic name.
 
     Args:
         files: the main file, followed by the included files in the order in which they are read.
@@ -58,9 +69,14 @@ def locate_in_files(*files: str, section: str = "supvisors") -> Where:
         return {file: text for file in files if (text := _read(file)) is not None}
 
     def where(option: str) -> tuple[str, int | None]:
-        for file, text in reversed(texts().items()):
-            if line := locate(text, section, option):
-                return file, line
+        places = [(section, option)]
+        if section == SECTION and option:
+            names = (option, *CLASSIC_NAMES.get(option, ()))
+            places = [(each, name) for name in names for each in (SECTION, PLUGIN_SECTION)]
+        for place in places:
+            for file, text in reversed(texts().items()):
+                if line := locate(text, *place):
+                    return file, line
         return (files[0] if files else ""), None
 
     return where

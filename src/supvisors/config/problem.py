@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from supvisors.shared.plain_text import printable
 
 SECTION = "supvisors"
+#: The section that loads the plugin. Its other options are read as if they were in `SECTION`.
+PLUGIN_SECTION = "rpcinterface:supvisors"
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +24,7 @@ class ConfigProblem:
         section: the section's name without brackets, or '' for the whole file.
         is_temporary: the cause can go away without a change of the configuration, for example an
             address that is not assigned yet. The agent and the HTTP server then retry.
+        is_note: among warnings, this one only informs.
     """
 
     file: str
@@ -32,6 +35,7 @@ class ConfigProblem:
     hint: str
     section: str = SECTION
     is_temporary: bool = field(default=False, kw_only=True)
+    is_note: bool = field(default=False, kw_only=True)
 
     def __str__(self) -> str:
         location = self.file + (f":{self.line}" if self.line else "")

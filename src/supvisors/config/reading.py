@@ -66,7 +66,7 @@ class SectionReader:
         self.warnings.append(self._make_problem(name, problem, hint))
 
     def sorted_problems(self) -> tuple[ConfigProblem, ...]:
-        order = [*self._table, *self._options]
+        order = [*self._table, *self._options, *(problem.option for problem in self.problems)]
         return tuple(sorted(self.problems, key=lambda problem: order.index(problem.option)))
 
     def _read(self, option: Option) -> Any:

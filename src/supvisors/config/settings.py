@@ -10,12 +10,14 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from supvisors.config.addresslist import (
+    UNNAMED,
     AddressEntry,
     HostFacts,
     find_local,
     is_name,
     leaves_loopback,
 )
+from supvisors.config.classic import NO_CONTEXT, ClassicContext, Translation, as_written
 from supvisors.config.cluster import CLUSTER_NAME, MESH, ClusterOption
 from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError, ConfigProblem
@@ -33,8 +35,6 @@ from supvisors.shared.state_dir import SYSTEM_DIRECTORY
 #: The default quorum is a majority from this number of hosts on, and 1 below it
 #: (docs/internals/semantics.md, section 4).
 MAJORITY_ADDRESS_COUNT: Final = 3
-#: The default value of supervisord's `identifier` option.
-UNNAMED: Final = "supervisor"
 _NATS_OPTIONS: Final = ("name", "credentials", "cert", "key", "ca")
 
 
@@ -63,6 +63,8 @@ class Settings:
         statistics: whether the agent reports resource usage on request.
         cluster_name, cluster_credentials, cluster_cert, cluster_key, cluster_ca: for NATS mode.
         consoles: the members whose commands this director accepts.
+        core: the directors of a mesh that vote and may become master; empty for all directors.
+        host_aliases: pairs of a `host` or `host:port` in `supvisors_list`, and its entries' names.
         removed: the hosts that were removed from the roster; see `storage/roster_file.py`.
     """
 
@@ -97,6 +99,8 @@ class Settings:
     cluster_key: str | None = None
     cluster_ca: str | None = None
     consoles: tuple[str, ...] = ()
+    core: tuple[str, ...] = ()
+    host_aliases: tuple[tuple[str, tuple[str, ...]], ...] = ()
     removed: tuple[str, ...] = ()
 
     @property
@@ -107,6 +111,11 @@ class Settings:
     def servers(self) -> tuple[str, ...]:
         """The URLs of the NATS servers; empty except in NATS mode."""
         return self.cluster.servers
+
+    @property
+    def voters(self) -> tuple[str, ...]:
+        """The hosts that vote and may become master; empty for all hosts."""
+        return self.core or self.directors
 
     @property
     def is_member(self) -> bool:
@@ -145,6 +154,7 @@ def parse_settings(
     where: Where,
     identifier: str,
     host: HostFacts,
+    classic: ClassicContext = NO_CONTEXT,
 ) -> tuple[Settings, tuple[ConfigProblem, ...]]:
     """Parse the options of `[supvisors]`, and return the settings and any warnings.
 
@@ -152,12 +162,18 @@ def parse_settings(
         options, expansion_errors, where: see `SectionReader`.
         identifier: supervisord's `identifier`, which may name an entry of `address_list`.
         host: the names and IP addresses of this host.
+        classic: the facts on which the options of classic Supvisors depend.
 
     Raises:
         ConfigError: with all errors, in the order of the option table; unknown options come last.
     """
     ours = {name: value for name, value in options.items() if not name.startswith(HTTP_PREFIX)}
-    reader = SectionReader(OPTIONS, ours, expansion_errors, where)
+    translation = Translation(
+        ours, expansion_errors, where=where, identifier=identifier, host=host, context=classic
+    )
+    identifier = translation.identifier
+    reader = SectionReader(OPTIONS, translation.options, expansion_errors, where)
+    reader.problems += translation.problems
     values = reader.values()
     if not reader.has_error("cluster", "directors"):
         _check_cluster(reader, values)
@@ -165,15 +181,37 @@ def parse_settings(
         if values["cluster"].servers:
             _complete_list(values, identifier, host)
         _check_directors(reader, values)
-    if not reader.has_error("address_list", "directors", "quorum"):
+        _check_core(reader, values)
+    if not reader.has_error("address_list", "directors", "core", "quorum"):
         _set_quorum(reader, values)
     if not reader.has_error("address_list", "internal_port"):
         _set_local(reader, values, identifier, host)
     if not reader.has_error("event_port", "internal_port"):
         _check_ports(reader, values)
+    core = values["core"]
+    name = values["local"].name if "local" in values else identifier
+    reader.problems += translation.finish(is_outside_core=bool(core) and name not in core)
+    warnings = tuple(
+        as_written(warning, options, classic)
+        for warning in (*translation.warnings, *reader.warnings)
+    )
     if reader.problems:
-        raise ConfigError(reader.sorted_problems(), tuple(reader.warnings))
-    return Settings(**values), tuple(reader.warnings)
+        problems = (as_written(problem, options, classic) for problem in reader.sorted_problems())
+        raise ConfigError(tuple(problems), warnings)
+    settings = Settings(**values, host_aliases=tuple(translation.aliases.items()))
+    return _core_as_directors(settings), warnings
+
+
+def _core_as_directors(settings: Settings) -> Settings:
+    """In a star or in NATS mode, make the directors outside `core` consoles.
+
+    These topologies already have that role for hosts that send commands but do not vote.
+    """
+    if not settings.core or settings.topology is Topology.MESH:
+        return settings
+    others = (name for name in settings.directors if name not in settings.core)
+    consoles = tuple(dict.fromkeys((*settings.consoles, *others)))
+    return replace(settings, directors=settings.core, consoles=consoles, core=())
 
 
 def default_quorum(address_count: int) -> int:
@@ -182,12 +220,13 @@ def default_quorum(address_count: int) -> int:
 
 
 def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
-    count = len(values["directors"] or values["addresses"] or (None,))
+    count = len(values["core"] or values["directors"] or values["addresses"] or (None,))
     values["quorum_follows"] = values["quorum"] is None
     if values["quorum"] is None:
         values["quorum"] = default_quorum(count)
     elif values["quorum"] > count:
         voters = "directors" if values["directors"] else "hosts"
+        voters = "hosts in core" if values["core"] else voters
         reader.add_error(
             "quorum",
             f"the quorum is larger than the number of {voters}, which is {count}",
@@ -258,6 +297,32 @@ def _check_directors(reader: SectionReader, values: Mapping[str, Any]) -> None:
         problem = f"{', '.join(unknown)} is not in address_list, which contains {known}"
         hint = "Use the host names from address_list, or remove this option"
         reader.add_error("directors", problem, hint)
+
+
+def _check_core(reader: SectionReader, values: Mapping[str, Any]) -> None:
+    core = values["core"]
+    directors = values["directors"]
+    names = [entry.name for entry in values["addresses"] or ()]
+    if unknown := [name for name in core if name not in names]:
+        known = ", ".join(names) or "no hosts"
+        problem = f"{', '.join(unknown)} is not in address_list, which contains {known}"
+        reader.add_error("core", problem, "Use the names of those hosts, or remove this option")
+    elif others := [name for name in core if directors and name not in directors]:
+        problem = f"{', '.join(others)} is not a director; the directors are {', '.join(directors)}"
+        reader.add_error("core", problem, "Add these hosts to directors, or remove them from core")
+    elif core and len(core) % 2 == 0 and values["cluster"].topology is not Topology.MESH:
+        problem = (
+            f"{len(core)} hosts are listed, but a cluster with a star topology or NATS servers "
+            "requires an odd number"
+        )
+        reader.add_error("core", problem, "List three or five hosts")
+    elif len(core) == MAJORITY_ADDRESS_COUNT - 1:
+        problem = (
+            "a core of two hosts has no majority without one of them: with quorum = 1 (the "
+            "default) a network partition gives two masters, and with quorum = 2 the loss of "
+            "either host leaves none"
+        )
+        reader.add_warning("core", problem, "List three hosts")
 
 
 def _set_local(

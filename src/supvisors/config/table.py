@@ -452,4 +452,15 @@ OPTIONS: Final = (
             "[hosts that can become master (directors)](large-clusters.md#directors-and-members)."
         ),
     ),
+    Option(
+        "core",
+        _NAMES,
+        (),
+        "Hosts that form the quorum and can become master.",
+        default_text="all directors",
+        details=(
+            "Startup waits only for these hosts, so [the others can be switched "
+            "off](configuration.md#let-consoles-be-switched-off). Each must be a director."
+        ),
+    ),
 )

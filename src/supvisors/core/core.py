@@ -147,6 +147,7 @@ class CoreOptions:
         endpoint: the host and `internal_port` of this address, which a member reports in NATS mode.
         changed_digests, digests_without_directors: see `Roster`.
         consoles: the members from which operators may control the cluster.
+        core: the directors of a mesh that vote and may become master; empty for all directors.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -159,6 +160,7 @@ class CoreOptions:
     changed_digests: Digests | None = None
     consoles: Sequence[str] = ()
     digests_without_directors: Digests | None = None
+    core: Sequence[str] = ()
 
 
 NO_DIGESTS: Final = Digests()
@@ -202,7 +204,9 @@ class Core:
             shared,
             incarnation,
             options.limits,
-            Mastership(options.quorum, options.directors, options.topology, options.consoles),
+            Mastership(
+                options.quorum, options.directors, options.topology, options.consoles, options.core
+            ),
             Roster(local, digests, options.changed_digests, options.digests_without_directors),
             self._host_lost,
         )

@@ -40,11 +40,11 @@ def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPC
 
     Args:
         supervisord: Supervisor's `Supervisor` object.
-        extras: the other options of `[rpcinterface:supvisors]`. Only `xmlrpc_commands` is known.
-            Unknown options are logged, because an exception here would terminate supervisord.
+        extras: the other options of `[rpcinterface:supvisors]`. Only `xmlrpc_commands` is used
+            here. The agent receives the rest with `[supvisors]`; see `config_hook.collect`.
     """
     _guard.log_to(supervisord.options.logger)
-    xmlrpc_commands = extras.pop(access.OPTION, "")
-    _guard.wrap(_assembly.attach, None)(supervisord, sorted(extras))
+    xmlrpc_commands = extras.get(access.OPTION, "")
+    _guard.wrap(_assembly.attach, None)(supervisord)
     allowed = _guard.wrap(_assembly.next_access, access.DENY_ALL)(xmlrpc_commands)
     return SupvisorsRPCInterface(_assembly.calls, allowed)

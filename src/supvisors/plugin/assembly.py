@@ -69,24 +69,15 @@ class Assembly:
         self._accesses: list[RpcAccess] = []
         self._actions: SupervisorActions | None = None
 
-    def attach(self, supervisord: Any, unknown_extras: list[str]) -> None:
+    def attach(self, supervisord: Any) -> None:
         """Subscribe to the events of a supervisord that is starting or reloading.
 
         Further calls with the same `Supervisor` object do nothing.
-
-        Args:
-            unknown_extras: the unknown options in `[rpcinterface:supvisors]`, which are logged.
         """
         if self._supervisord is supervisord:
             return
         self._supervisord = supervisord
         self._accesses = []
-        for name in unknown_extras:
-            self._guard.log(
-                "warn",
-                f"the option '{name}' in [rpcinterface:supvisors] is ignored. Hint: move it to "
-                "[supvisors], or remove it",
-            )
         events.subscribe(events.SupervisorRunningEvent, self._guard.wrap(self._on_running, None))
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
         self._program.subscribe(supervisord)
@@ -229,6 +220,7 @@ class Assembly:
             "file": collected.file,
             "options": collected.effective,
             "problems": collected.problems,
+            "classic": collected.classic,
             "roll": self._pid_table.path,
             "instance": own_instance(supervisor_options).to_json(),
             "conf": os.path.abspath(conf) if isinstance(conf, str) else "",

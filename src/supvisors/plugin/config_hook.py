@@ -8,9 +8,11 @@ restart our programs.
 from __future__ import annotations
 
 import functools
+import glob
 import json
 import os
 import platform
+import re
 import secrets
 import shlex
 import sys
@@ -34,6 +36,13 @@ from supvisors.shared.run_directory import (
 from supvisors.shared.state_dir import default_state_dir
 
 SECTION = "supvisors"
+PLUGIN_SECTION = "rpcinterface:supvisors"
+#: The options that belong to that section. Its other options are read as part of `[supvisors]`.
+PLUGIN_OPTIONS = ("supervisor.rpcinterface_factory", "xmlrpc_commands")
+#: The options for which classic Supvisors accepts a relative path.
+CLASSIC_PATHS = ("rules_file", "rules_files", "logfile", "disabilities_file")
+#: The values of `logfile` that are not paths in Supervisor.
+LOGFILE_KEYWORDS = ("auto", "none", "off", "syslog")
 PROGRAM_SECTION = "program:supvisors"
 HTTP_SECTION = "program:supvisors_http"
 #: Prefixes of the options that the HTTP server receives. It needs the agent's ports only to avoid
@@ -79,6 +88,18 @@ def _python_command() -> tuple[str, str]:
 
 #: Determined once, because the files may be replaced or removed while supervisord runs.
 PYTHON_COMMAND = _python_command()
+
+
+def working_directory() -> str:
+    """Return the current directory, or '' if it has been deleted."""
+    try:
+        return os.getcwd()
+    except OSError:
+        return ""
+
+
+#: Where supervisord was started. It imports this module before it changes its directory.
+START_DIRECTORY = working_directory()
 
 #: The random ID of this incarnation of supervisord. A reload does not change it.
 BOOT = secrets.token_hex(8)
@@ -126,6 +147,7 @@ class ExpandedOptions:
         state_dir: the default state directory, or None if `state_dir` is set or has no default.
         state_dir_option: the `state_dir` option before expansion, or '' if it is not set.
         has_fixed_addresses: the addresses of supervisord's HTTP servers depend only on the file.
+        classic: the fields of `ClassicContext` in `config/classic.py`.
     """
 
     file: str = ""
@@ -134,6 +156,7 @@ class ExpandedOptions:
     state_dir: str | None = field(default=None, compare=False)
     state_dir_option: str = field(default="", compare=False)
     has_fixed_addresses: bool = field(default=False, compare=False)
+    classic: dict[str, Any] = field(default_factory=dict, compare=False)
 
     @property
     def effective(self) -> dict[str, str]:
@@ -147,21 +170,29 @@ def collect(
     here: str | None,
     environ_expansions: Mapping[str, str],
     section: str = SECTION,
+    *,
+    directory: str = START_DIRECTORY,
 ) -> ExpandedOptions:
     """Read and expand the options of a section. A missing section has no options.
+
+    `[supvisors]` includes the options in `[rpcinterface:supvisors]`, where classic Supvisors has
+    them.
 
     Args:
         parser: Supervisor's `UnhosedConfigParser`, after it has read all files.
         configfile: the main configuration file.
         here: its directory, for `%(here)s`.
         environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
+        directory: the directory from which the relative paths in `CLASSIC_PATHS` start.
     """
     file = parser.section_to_file.get(section, configfile) or ""
     expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
     options: dict[str, str] = {}
     problems: dict[str, str] = {}
-    for option in parser.options(section) if parser.has_section(section) else ():
-        written = parser.get(section, option)
+    own = _written(parser, section)
+    in_plugin = _written(parser, PLUGIN_SECTION) if section == SECTION else {}
+    in_plugin = {name: text for name, text in in_plugin.items() if name not in PLUGIN_OPTIONS}
+    for option, written in (in_plugin | own).items():
         try:
             options[option] = expand(written, expansions, option)
         except ExpansionError as error:
@@ -170,13 +201,57 @@ def collect(
     found = ExpandedOptions(file, options, problems)
     if section != SECTION:
         return found
-    found = replace(found, has_fixed_addresses=_has_fixed_addresses(parser))
+    for option in (name for name in CLASSIC_PATHS if name in options and name not in problems):
+        options[option] = _absolute(option, options[option].strip(), directory)
+    repeated = tuple(name for name in own if name in in_plugin)
+    for option in (name for name in repeated if name.startswith("http_")):
+        problems[option] = f"this option is set in both [{SECTION}] and [{PLUGIN_SECTION}]"
+    plugin_file = parser.section_to_file.get(PLUGIN_SECTION, configfile) or ""
+    classic = {
+        "plugin_file": plugin_file,
+        "plugin_options": tuple(name for name in in_plugin if name not in own),
+        "repeated": repeated,
+        "http_port": _inet_port(parser, expansions),
+        "directory": directory,
+    }
+    found = replace(found, has_fixed_addresses=_has_fixed_addresses(parser), classic=classic)
+    if in_plugin and not own:
+        found = replace(found, file=plugin_file)
     if "state_dir" in options:
-        return replace(found, state_dir_option=parser.get(section, "state_dir"))
+        return replace(found, state_dir_option=(in_plugin | own)["state_dir"])
     if not isinstance(configfile, str):
         return found
     state_dir = _default_state_dir(parser, configfile, options.get("user", "").strip(), expansions)
     return replace(found, state_dir=state_dir)
+
+
+def _written(parser: Any, section: str) -> dict[str, str]:
+    """Return the options of a section before expansion."""
+    names = parser.options(section) if parser.has_section(section) else ()
+    return {name: parser.get(section, name) for name in names}
+
+
+def _absolute(option: str, value: str, directory: str) -> str:
+    """Return the value of an option in `CLASSIC_PATHS`, with its paths made absolute."""
+    if not value or (option == "logfile" and value.lower() in LOGFILE_KEYWORDS):
+        return value
+    paths = [value]
+    if option == "rules_files":
+        paths = value.split()
+        # White space separates the globs, so a wildcard stands for it in the directory's name.
+        directory = re.sub(r"\s", "?", glob.escape(directory))
+    paths = [os.path.expanduser(path).removeprefix("./") for path in paths]
+    return " ".join(os.path.join(directory, path) for path in paths)
+
+
+def _inet_port(parser: Any, expansions: Mapping[str, object]) -> int | None:
+    """Return the port of the first `[inet_http_server]`, or None if there is no valid one."""
+    section = next((name for name in parser.sections() if name.startswith("inet_http_server")), "")
+    try:
+        address = expand(_written(parser, section).get("port", ""), expansions, "port")
+        return int(address.rpartition(":")[2])
+    except ValueError:
+        return None
 
 
 def _has_fixed_addresses(parser: Any) -> bool:

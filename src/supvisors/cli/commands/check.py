@@ -87,6 +87,8 @@ def _as_dict(reading: ParsedConf, examination: ConfFindings) -> dict[str, object
         ],
         "summary": {
             "address": settings.local.name,
+            "addresses": [entry.name for entry in settings.addresses],
+            "managed": list(examination.managed),
             "event_host": EVENT_HOST,
             "event_port": settings.event_port,
             "programs": {group: list(names) for group, names in reading.processes.items()},

@@ -33,8 +33,7 @@ from supvisors.cli.show.question import YesOption
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
-from supvisors.config.addresslist import is_name
-from supvisors.config.settings import UNNAMED
+from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.rules import parse_rules
 from supvisors.storage.record_file import ROSTER
 from supvisors.system.host_facts import host_facts, reachable_address

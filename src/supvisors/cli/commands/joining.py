@@ -39,7 +39,7 @@ from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import server_of
 from supvisors.config import AddressEntry, locate_in_files
-from supvisors.config.settings import UNNAMED
+from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.plugin.config_hook import FACTORY
 from supvisors.storage import table_file
@@ -50,7 +50,7 @@ from supvisors.system.host_facts import host_facts
 #: How long `leave` waits for the agent to save the removal of its host.
 REMOVAL_SAVED_TIMEOUT_S: Final = 10.0
 #: The cluster sets these options, and a later section cannot unset an option.
-_CLUSTER_WIDE_OPTIONS: Final = ("quorum", "directors", "cluster")
+_CLUSTER_WIDE_OPTIONS: Final = ("quorum", "directors", "core", "cluster")
 _RESTART_AGENT: Final = "run 'supervisorctl reread' and 'supervisorctl restart supvisors'"
 _STORED_DATA: Final = "the host list and the keys"
 
@@ -303,7 +303,8 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
             f"'supvisors cluster remove {name}' on a director (a host that can become master)"
         )
     written = reading.collected.options
-    if not changes and ("," in written.get("address_list", "") or target.settings.servers):
+    hosts = written.get("address_list") or written.get("supvisors_list", "")
+    if not changes and ("," in hosts or target.settings.servers):
         file = reading.collected.file
         print(
             f"{name} keeps {_STORED_DATA} of the other hosts, because {file} still refers to them."

@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 import os
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -19,8 +19,8 @@ from supvisors.cli.conf.section import examine_section
 from supvisors.cli.conf.start_faults import start_faults
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
-from supvisors.config import OPTIONS, ConfigProblem, Settings
-from supvisors.config.http import HTTP_OPTIONS
+from supvisors.config import ConfigProblem, Settings
+from supvisors.config.classic import as_written
 from supvisors.model import Topology
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.rpc import access
@@ -70,12 +70,14 @@ class ConfFindings:
         settings: the parsed `[supvisors]` section, or None if it is invalid.
         interpreter: whether supervisord's Python can run Supvisors.
         failover_gaps: the programs that would not fail over. Their notes are among the findings.
+        managed: this host's groups that the rules manage, sorted.
     """
 
     findings: tuple[Finding, ...]
     settings: Settings | None
     interpreter: Outcome
     failover_gaps: tuple[FailoverGap, ...] = ()
+    managed: tuple[str, ...] = ()
 
     @property
     def is_valid(self) -> bool:
@@ -89,6 +91,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
     infos: list[ConfigProblem] = []
     settings = None
     gaps: list[FailoverGap] = []
+    managed: list[str] = []
     if reading.parser is not None:
         reported = {(fault.section, fault.option) for fault in faults}
         faults += [
@@ -106,6 +109,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
         ]
         if settings is not None and section.rules is not None:
             gaps = failover_gaps(reading, settings, section.rules)
+            managed = sorted(filter(section.rules.is_managed, reading.processes))
         has_peers = settings is not None and len(settings.addresses) > 1
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
@@ -119,15 +123,30 @@ def examine(reading: ParsedConf) -> ConfFindings:
     if reading.parser is not None:
         faults += start_faults(reading, interpreter.interpreter)
     return ConfFindings(
-        (
-            *(Finding(Severity.ERROR, problem) for problem in faults),
-            *(Finding(Severity.WARNING, problem) for problem in warnings),
-            *(Finding(Severity.INFO, problem) for problem in infos),
-            *(Finding(Severity.INFO, gap.note) for gap in gaps),
-        ),
+        _findings(reading, faults, warnings, [*infos, *(gap.note for gap in gaps)]),
         settings,
         interpreter.outcome,
         tuple(gaps),
+        tuple(managed),
+    )
+
+
+def _findings(
+    reading: ParsedConf,
+    faults: Sequence[ConfigProblem],
+    warnings: Sequence[ConfigProblem],
+    infos: Sequence[ConfigProblem],
+) -> tuple[Finding, ...]:
+    """Return the problems by severity, each under the name that its option has in the file."""
+    by_severity = {
+        Severity.ERROR: faults,
+        Severity.WARNING: [problem for problem in warnings if not problem.is_note],
+        Severity.INFO: [*(problem for problem in warnings if problem.is_note), *infos],
+    }
+    return tuple(
+        Finding(severity, as_written(problem, reading.collected.options, reading.classic))
+        for severity, problems in by_severity.items()
+        for problem in problems
     )
 
 
@@ -205,7 +224,6 @@ def _plugin_faults(reading: ParsedConf) -> Iterator[ConfigProblem]:
 
 
 def _plugin_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
-    known = {option.name for option in (*OPTIONS, *HTTP_OPTIONS)}
     for section in reading.parser.sections():
         if section.startswith("rpcinterface:") and section != RPC_SECTION:
             problem = "this section loads the Supvisors plugin, but is not named supvisors"
@@ -213,15 +231,6 @@ def _plugin_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
                 yield problem_at(
                     reading, section, "", problem, f"Rename the section to [{RPC_SECTION}]"
                 )
-    if not reading.parser.has_section(RPC_SECTION):
-        return
-    for option in reading.parser.options(RPC_SECTION):
-        if option not in (FACTORY_OPTION, access.OPTION):
-            hint = f"Move it to [{SECTION}]" if option in known else "Remove it"
-            value = value_of(reading, RPC_SECTION, option)
-            yield problem_at(
-                reading, RPC_SECTION, option, "this option is ignored in this section", hint, value
-            )
 
 
 def _servers_without_password(reading: ParsedConf) -> Iterator[ConfigProblem]:

@@ -7,11 +7,12 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.section import configured_settings
 from supvisors.cli.conf.supervisor_errors import as_problems
 from supvisors.cli.errors import print_notice
 from supvisors.client import Curve, conf_file
 from supvisors.client.errors import CommandError
-from supvisors.config import OPTIONS, Option
+from supvisors.config import OPTIONS, ConfigError, Option
 
 HostOption = Annotated[str, typer.Option(metavar="H", help="Host that publishes the events.")]
 PortOption = Annotated[
@@ -65,7 +66,13 @@ def configured_event_port(conf: str | None) -> int:
             raise CommandError(str(problem))
         print_notice(f"{problem} Listening on the default port, {default}.")
         return default
-    text = reading.collected.options.get(option.name, str(default))
+    options = reading.collected.options
+    if "supvisors_list" in options and option.name not in options:  # which has another default
+        try:
+            return configured_settings(reading)[0].event_port
+        except ConfigError as error:
+            raise CommandError(str(error)) from error
+    text = options.get(option.name, str(default))
     try:
         port: int = option.kind.read(text.strip())
     except ValueError as error:

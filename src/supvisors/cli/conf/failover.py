@@ -108,13 +108,13 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
     if (
         hosts is not None
         and not settings.quorum_follows
-        and settings.quorum >= len(settings.directors or hosts)
+        and settings.quorum >= len(settings.voters or hosts)
     ):
         problem = f"quorum = {settings.quorum} leaves no master once any host is lost"
         return "quorum", _Cause(Reason.QUORUM, problem, "Add a host, or remove this option")
-    if len(settings.directors) == 1:
+    if len(settings.voters) == 1:
         problem = (
-            f"only {settings.directors[0]} can be the master, and no program is moved while that "
+            f"only {settings.voters[0]} can be the master, and no program is moved while that "
             "host is down"
         )
         cause = _Cause(

@@ -42,8 +42,7 @@ from supvisors.cli.errors import print_notice
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, ConfigProblem, locate_in_files
-from supvisors.config.addresslist import is_name
-from supvisors.config.settings import UNNAMED
+from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.keys import KeyStore
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.shared.expansion import expand

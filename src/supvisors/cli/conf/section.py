@@ -150,6 +150,8 @@ def examine_rules(file: str, reading: ParsedConf | None) -> RulesFindings:
 
 def _host_names(reading: ParsedConf, usable: Settings, invalid: Set[str]) -> list[str] | None:
     """Return the host names that rules may use. An invalid `address_list` is parsed leniently."""
+    if "supvisors_list" in invalid:
+        return None
     if "address_list" in invalid:
         return _HOST_NAMES.findall(reading.collected.options["address_list"])
     return usable.rule_names
@@ -164,22 +166,33 @@ def settings_of(reading: ParsedConf) -> tuple[Settings, tuple[ConfigProblem, ...
     return _parse(reading, frozenset())
 
 
-def _parse(reading: ParsedConf, left_out: Set[str]) -> tuple[Settings, tuple[ConfigProblem, ...]]:
-    """Return the settings and warnings, using the defaults for the options in `left_out`."""
+def configured_settings(
+    reading: ParsedConf, left_out: Set[str] = frozenset()
+) -> tuple[Settings, tuple[ConfigProblem, ...]]:
+    """Like `settings_of`, but without the changes that are saved in `state_dir`.
+
+    The options in `left_out` get their defaults.
+    """
     collected = reading.collected
     problems = dict(collected.problems)
     # Assume that supervisord runs as root, because another user may be running this check.
     problem = user_problem(collected.options.get("user", "").strip(), "root")
     if problem:
         problems.setdefault("user", problem)
-    where = locate_in_files(*reading.files)
-    settings, warnings = parse_settings(
+    return parse_settings(
         {name: value for name, value in collected.effective.items() if name not in left_out},
         {name: why for name, why in problems.items() if name not in left_out},
-        where=where,
+        where=locate_in_files(*reading.files),
         identifier=reading.identifier,
         host=host_facts(),
+        classic=reading.classic,
     )
+
+
+def _parse(reading: ParsedConf, left_out: Set[str]) -> tuple[Settings, tuple[ConfigProblem, ...]]:
+    """Return the settings and warnings, using the defaults for the options in `left_out`."""
+    settings, warnings = configured_settings(reading, left_out)
+    where = locate_in_files(*reading.files)
     settings = with_directors(settings, saved_directors(settings))
     roster = initial_roster(settings, saved_roster(settings))
     return with_roster(settings, roster), (
@@ -320,7 +333,7 @@ def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigPr
             )
             fix = f"Use at least {min_s}, or lower tick_period or inactivity_ticks"
             found.add_error(line, path, problem, fix, str(seconds))
-    count = len(settings.directors or settings.addresses)
+    count = len(settings.voters or settings.addresses)
     # A star always needs a majority, and in NATS mode the servers provide it.
     if elements and settings.topology is Topology.MESH and 2 * settings.quorum <= count:
         line, path, seconds = elements[0]

@@ -25,6 +25,7 @@ from supervisor.options import (
     normalize_path,
 )
 
+from supvisors.config.classic import ClassicContext
 from supvisors.plugin.config_hook import (
     HTTP_SECTION,
     PROGRAM_SECTION,
@@ -32,6 +33,7 @@ from supvisors.plugin.config_hook import (
     collect,
     collect_http_options,
     temporary_directory,
+    working_directory,
 )
 from supvisors.shared import pid_table_files
 from supvisors.shared.expansion import expand, strict_expansion
@@ -93,6 +95,11 @@ class ParsedConf:
     @property
     def file(self) -> str:
         return self.files[0]
+
+    @property
+    def classic(self) -> ClassicContext:
+        """The facts on which the options of classic Supvisors depend."""
+        return ClassicContext(**self.collected.classic)
 
     @property
     def instance(self) -> Instance:
@@ -210,7 +217,8 @@ class _Reader(ServerOptions):  # type: ignore[misc]
     def collected(self) -> ExpandedOptions:
         if self.parser is None:
             return ExpandedOptions(file=self.configfile)
-        return collect(self.parser, self.configfile, self.here, self.environ_expansions)
+        source = (self.parser, self.configfile, self.here, self.environ_expansions)
+        return collect(*source, directory=working_directory())
 
     def http_sections(self) -> dict[str, dict[str, Any]]:
         if self.parser is None:

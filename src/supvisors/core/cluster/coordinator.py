@@ -46,6 +46,7 @@ class Mastership:
     directors: Sequence[str] = ()
     topology: Topology = Topology.MESH
     consoles: Sequence[str] = ()
+    core: Sequence[str] = ()
 
 
 class Coordinator:
@@ -87,6 +88,7 @@ class Coordinator:
             shared.outbox,
             self.topology,
             mastership.consoles,
+            mastership.core,
         )
         directors = self.directors
         membership = Membership(shared, limits, self.absences, self.probes, directors, roster)
@@ -98,7 +100,7 @@ class Coordinator:
             else None
         )
         self._incarnation = incarnation
-        self.quorum = Quorum(shared.addresses, directors.names, mastership.quorum, self.topology)
+        self.quorum = Quorum(shared.addresses, directors.voters, mastership.quorum, self.topology)
         store = StreamStore if self.topology is Topology.NATS else ReplicatedStore
         self.store: StreamStore | ReplicatedStore = store(shared, self.quorum, self.leadership)
         self.table = self.store.table
@@ -262,7 +264,7 @@ class Coordinator:
         Unlike `has_quorum`, this also counts hosts that are still connecting.
         """
         hosts = self.membership.presumed_alive | self._local.as_set
-        return self.directors.includes(self._local.name) and not self.quorum.may_elect(hosts)
+        return self.directors.may_lead(self._local.name) and not self.quorum.may_elect(hosts)
 
     @property
     def needs_recovery(self) -> bool:
@@ -277,7 +279,7 @@ class Coordinator:
             return False
         if self.lease is not None:
             return self.leadership.master is None and self.lease.excludes_us
-        if self.directors.is_member or not self.directors.includes(self._local.name):
+        if self.directors.is_member or not self.directors.may_lead(self._local.name):
             return False
         if self.leadership.master is None:
             return self.membership.assembled and not self.has_quorum

@@ -53,6 +53,8 @@ class Directors:
     Args:
         names: the directors; empty if every host is one.
         local: the name of this host.
+        core: the option `core`, which restricts voting and mastership to some directors of a mesh.
+            The other directors keep their right to send commands.
 
     Attributes:
         has_members: the other hosts are members, which know only themselves and the directors.
@@ -68,9 +70,11 @@ class Directors:
         outbox: Outbox,
         topology: Topology = Topology.MESH,
         consoles: Iterable[str] = (),
+        core: Iterable[str] = (),
     ) -> None:
         self.names = tuple(names)
         self.consoles = frozenset(consoles)
+        self.core = tuple(core)
         self.has_members = topology is not Topology.MESH
         self.is_member = self.has_members and local not in self.names
         self._local = local
@@ -92,8 +96,17 @@ class Directors:
         """The hosts that can become master, separated by commas, or '' if every host can."""
         return ", ".join(self.names)
 
+    @property
+    def voters(self) -> tuple[str, ...]:
+        """The directors that may vote and become master; empty if every host may."""
+        return self.core or self.names
+
+    def may_lead(self, address: str) -> bool:
+        """Return whether a host may vote and become master."""
+        return not self.voters or address in self.voters
+
     def includes(self, address: str) -> bool:
-        """Return whether a host is a director, which means that it can become master."""
+        """Return whether a host is a director. Without `core`, every director can become master."""
         return not self.names or address in self.names
 
     def is_trusted(self, address: str) -> bool:

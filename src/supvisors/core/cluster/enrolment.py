@@ -259,6 +259,9 @@ class Enrolment:
 
         The last host and the hosts listed as directors (eligible to be master) cannot be removed.
         """
+        if name in self._directors.core:
+            fix = "first delete it from the 'core' option on all hosts"
+            return f"{name} is in the core and cannot be removed. Hint: {fix}"
         if name in self._directors.names:
             fix = "first delete it from the 'directors' option on all hosts"
             if self._directors.has_members:

@@ -225,7 +225,7 @@ class Leadership:
         voters = self._ballots.sample(usable, self.vote) if alike else self._ballots.all(usable)
         # An agent whose supervisord is dead follows the master but cannot become master.
         is_orphaned = self._local.state is AddressState.SILENT
-        may_lead = self._directors.includes(self._local.name) and not is_orphaned
+        may_lead = self._directors.may_lead(self._local.name) and not is_orphaned
         may_lead = may_lead and not self._roster.has_left
         me = self._me(has_quorum and may_lead)
         vote = None
@@ -327,6 +327,8 @@ class Leadership:
             count: the number of usable voters, including this host if it is one.
         """
         waited = [a.name for a in self._addresses if a.state not in SETTLED_STATES]
+        core = self._directors.core
+        waited = [name for name in waited if not core or name in core]
         if len(waited) > NAMES_MAX:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
         if self.vote is None and 0 < count < quorum and not waited:
@@ -336,11 +338,11 @@ class Leadership:
                 "are suspended. Hint: bring the missing hosts back. If they are lost for good, run "
                 "'supvisors cluster recover'"
             )
-        if self.vote is None and self._directors.names_text and not waited:
+        if self.vote is None and self._directors.voters and not waited:
             return (
-                "no master: this host cannot reach any of the directors "
-                f"({self._directors.names_text}), the hosts that can become master. Hint: check "
-                "those hosts and the network"
+                f"no master: this host cannot reach any of the {'core' if core else 'directors'} "
+                f"({', '.join(self._directors.voters)}), the hosts that can become master. Hint: "
+                "check those hosts and the network"
             )
         if self.vote is None:
             return f"no master: waiting for {', '.join(waited) or 'heartbeats'}"

@@ -33,7 +33,7 @@ from supvisors.core.state.address import (
     AddressTrigger,
     PeerReport,
 )
-from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
 from supvisors.model import AddressState
 
 #: The longest grace period that a leave notice may request. Agents request 15 s.
@@ -92,6 +92,8 @@ class Membership(Reachability):
         super().__init__(shared, limits.tick_period_s, limits.inactivity_s, directors)
         self._local = shared.addresses.local
         self._limits = limits
+        #: The hosts for which startup waits.
+        self._awaited = self.directors if directors.core else EVERY_ADDRESS
         self._roster = roster
         self._absences = absences
         self._probes = probes
@@ -399,7 +401,7 @@ class Membership(Reachability):
         limits = self._limits
         live = peer.liveness
         match peer.state:
-            case AddressState.UNKNOWN if now >= live.unknown_s + limits.synchro_timeout_s:
+            case AddressState.UNKNOWN if now >= self._first_heartbeat_due_s(peer):
                 self.step(peer, AddressTrigger.ABSENT)
             case AddressState.UNKNOWN if peer in self._absences.unawaited:
                 self.step(peer, AddressTrigger.NOT_EXPECTED)
@@ -417,11 +419,26 @@ class Membership(Reachability):
                 self._abandon(peer)
 
     def _has_met_all(self) -> bool:
-        """Return whether the wait at startup is over: all peers are usable, SILENT or ISOLATED."""
-        gone = self._addresses.in_state(AddressState.SILENT, AddressState.ISOLATED)
-        return self._local.state in SETTLED_STATES and self._addresses.others <= (
-            self.usable | gone
-        )
+        """Return whether the wait at startup is over: all peers are usable, SILENT or ISOLATED.
+
+        A peer outside the core counts only while its processes are being fetched, because they may
+        include programs that the master would otherwise start a second time.
+        """
+        in_state = self._addresses.in_state
+        gone = in_state(AddressState.SILENT, AddressState.ISOLATED)
+        awaited = self._addresses.others & (self._awaited | in_state(AddressState.CHECKING))
+        return self._local.state in SETTLED_STATES and awaited <= self.usable | gone
+
+    def _first_heartbeat_due_s(self, peer: Address) -> float:
+        """Return when a peer that has sent no heartbeat yet becomes SILENT.
+
+        Programs that last ran on a peer wait for this, so a peer outside the core gets no more time
+        than it would between two heartbeats.
+        """
+        timeout_s = self._limits.synchro_timeout_s
+        if peer not in self._awaited:
+            timeout_s = min(timeout_s, self._limits.inactivity_s)
+        return peer.liveness.unknown_s + timeout_s
 
     def _review(self, peer: Address) -> None:
         super()._review(peer)
@@ -659,7 +676,7 @@ class Membership(Reachability):
         live = peer.liveness
         match peer.state:
             case AddressState.UNKNOWN:
-                return live.unknown_s + limits.synchro_timeout_s
+                return self._first_heartbeat_due_s(peer)
             case AddressState.CHECKING:
                 return min(
                     live.received_s + limits.inactivity_s, live.asked_s + self.list_timeout_s

@@ -67,7 +67,7 @@ class Reachability:
         self._unlisted_at = ReportIndex()
         self._roles = directors
         self.directors = (
-            shared.addresses.set_of(directors.names) if directors.names else EVERY_ADDRESS
+            shared.addresses.set_of(directors.voters) if directors.voters else EVERY_ADDRESS
         )
         self.observers = self.directors if directors.has_members else EVERY_ADDRESS
         self.usable = NO_ADDRESSES

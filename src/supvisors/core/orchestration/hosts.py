@@ -219,7 +219,7 @@ class Hosts:
         The result is None while a late director may still report.
         """
         states = set()
-        for name in self._coordinator.directors.names or self._addresses.names:
+        for name in self._coordinator.directors.voters or self._addresses.names:
             record = self._record(name)
             host = self.get(name)
             if record is not None:

@@ -1,0 +1,126 @@
+"""`supvisors migrate`: prints a configuration of classic Supvisors in the current spelling."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterator
+from typing import Annotated, Final
+
+import typer
+
+from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.config_checks import Severity, examine
+from supvisors.cli.conf.places import value_of
+from supvisors.cli.conf.section import configured_settings
+from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.conf.supervisor_errors import as_problems
+from supvisors.cli.errors import FAILURE, SUCCESS
+from supvisors.cli.remote.names import JsonOption
+from supvisors.client import conf_file
+from supvisors.client.errors import CommandError
+from supvisors.config import (
+    BUS_PORT_OFFSETS,
+    ConfigError,
+    Settings,
+    leaves_loopback,
+    locate_in_files,
+)
+from supvisors.config.classic import Translation
+from supvisors.config.problem import PLUGIN_SECTION, SECTION
+from supvisors.system.host_facts import host_facts
+
+DIFFERENCES: Final = (
+    "'disable' does not stop a process.",
+    "RESTART_PROCESS also applies to a crash.",
+    "Starts require a quorum.",
+    "The loading limit of 100 applies per address, not per node.",
+    "Equally long pattern matches are resolved alphabetically.",
+)
+
+
+def migrate(
+    file: Annotated[
+        str | None,
+        typer.Argument(metavar="CONF", show_default=False, help="The supervisord.conf to convert."),
+    ] = None,
+    conf: ConfOption = None,
+    as_json: JsonOption = False,
+) -> int:
+    """Convert a configuration of classic Supvisors.
+
+    Prints the [supvisors] section that is equivalent to the options in CONF, with the current
+    option names and every port. The remaining manual steps and the differences in behaviour go to
+    standard error. The command never writes a file.
+
+    Run it on the host that uses CONF, in the directory from which supervisord is started. The exit
+    status is 1 if an option has an error, because the section is then incomplete.
+    """
+    if file is not None and conf is not None:
+        raise typer.BadParameter("give the file either as CONF or with -c CONF, not both")
+    return _migrate_conf(conf_file.find(file if file is not None else conf), as_json=as_json)
+
+
+def _migrate_conf(file: str, *, as_json: bool) -> int:
+    reading = supervisor_conf.read(file)
+    if reading.parser is None:
+        raise CommandError(str(as_problems(reading.errors[0], reading)[0]))
+    try:
+        settings: Settings | None = configured_settings(reading)[0]
+    except ConfigError:
+        settings = None
+    options = _current_options(reading, settings)
+    steps = list(_manual_steps(reading, settings))
+    if as_json:
+        result = {"options": options, "steps": steps, "differences": DIFFERENCES}
+        print(json.dumps({"ok": settings is not None, **result}, indent=2))
+    else:
+        print(f"[{SECTION}]", *(f"{name} = {text}" for name, text in options.items()), sep="\n")
+        for title, lines in (
+            ("Remaining steps", steps),
+            ("Differences from classic Supvisors (docs/migrating.md has all)", DIFFERENCES),
+        ):
+            print(f"\n{title}:", *(f"- {line}" for line in lines), sep="\n", file=sys.stderr)
+    return SUCCESS if settings is not None else FAILURE
+
+
+def _current_options(reading: ParsedConf, settings: Settings | None) -> dict[str, str]:
+    """Return the options as they must be written in `[supvisors]`, with the ports first."""
+    collected = reading.collected
+    options = Translation(
+        collected.options,
+        collected.problems,
+        where=locate_in_files(*reading.files),
+        identifier=reading.identifier,
+        host=host_facts(),
+        context=reading.classic,
+    ).options
+    current = {}
+    if settings is not None:
+        if "address_list" in options:
+            current["address_list"] = ", ".join(entry.as_option for entry in settings.addresses)
+        current["internal_port"] = str(settings.internal_port)
+        current["event_port"] = str(settings.event_port)
+    for name, value in options.items():
+        written = value_of(reading, SECTION, name) or value_of(reading, PLUGIN_SECTION, name)
+        keeps_variables = "%(" in written and value == collected.options[name]
+        text = written if keeps_variables else value.replace("%", "%%")
+        current.setdefault(name, text.replace("\n", " ").strip())
+    return current
+
+
+def _manual_steps(reading: ParsedConf, settings: Settings | None) -> Iterator[str]:
+    context = reading.classic
+    if reading.parser.has_section(SECTION):
+        yield f"Replace [{SECTION}] in {reading.collected.file} with the printed section."
+    else:
+        yield f"Add the printed section to {reading.file}."
+    if moved := (*context.plugin_options, *context.repeated):
+        yield f"Remove these options from [{PLUGIN_SECTION}]: {', '.join(moved)}."
+    if settings is not None and len(settings.addresses) > 1 and leaves_loopback(settings.local):
+        ports = ", ".join(str(settings.internal_port + offset) for offset in BUS_PORT_OFFSETS)
+        yield f"Allow the other hosts to connect to the TCP ports {ports}."
+    for finding in examine(reading).findings:
+        if finding.severity is not Severity.INFO or finding.problem.is_note:
+            yield f"{finding.severity.label}: {finding.problem}"
