@@ -34,6 +34,7 @@ nav:
       - docs/configuration.md
       - docs/command-line.md
       - docs/operations.md
+      - docs/health-checks.md
       - docs/backups.md
       - docs/many-hosts.md
       - docs/replacing-hosts.md
