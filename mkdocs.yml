@@ -32,6 +32,7 @@ nav:
   - How-to guides:
       - docs/install.md
       - docs/configuration.md
+      - docs/migrating.md
       - docs/command-line.md
       - docs/operations.md
       - docs/health-checks.md

@@ -102,6 +102,7 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
             "plugin_file": "b.conf",
             "plugin_options": ("event_port",),
             "repeated": (),
+            "http_host": "",
             "http_port": 9001,
             "directory": "/srv",
         },

@@ -159,7 +159,7 @@ def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> 
     timeline = cluster.timeline
     issued_s = command.issued_s
     at_s = command.answered_s
-    is_member = command.host not in cluster.history.voters_at(issued_s)
+    is_member = command.host not in cluster.history.directors_at(issued_s)
     if (
         not command.waits
         or not timeline.is_calm(issued_s, issued_s + cluster.deadlines.message_s)

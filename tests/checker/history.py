@@ -48,6 +48,7 @@ class Configuration:
 
     Attributes:
         directors: the hosts that vote at first; empty if all do.
+        core: the directors of a mesh that vote; empty if all directors do.
         quorum: the option of that name; None for its default.
         programs: the rule of each managed program. All other programs are unmanaged.
     """
@@ -56,13 +57,14 @@ class Configuration:
     programs: Mapping[str, ProcessRule]
     applications: Mapping[str, ApplicationRule]
     directors: tuple[str, ...] = ()
+    core: tuple[str, ...] = ()
     quorum: int | None = None
     conciliation: ConciliationStrategy = ConciliationStrategy.USER
     deadlines: Deadlines = Deadlines()
 
     @property
     def voters(self) -> tuple[str, ...]:
-        return self.directors or self.hosts
+        return self.core or self.directors or self.hosts
 
     @property
     def allows_two_masters(self) -> bool:
@@ -261,8 +263,13 @@ class History:
 
     def voters_at(self, at_s: float) -> tuple[str, ...]:
         """Return the hosts that could become master at a time."""
+        return self.configuration.core or self.directors_at(at_s)
+
+    def directors_at(self, at_s: float) -> tuple[str, ...]:
+        """Return the hosts that could write the desired state themselves at a time."""
+        configuration = self.configuration
         earlier = [names for changed_s, names in self.director_changes if changed_s <= at_s]
-        return earlier[-1] if earlier else self.configuration.voters
+        return earlier[-1] if earlier else configuration.directors or configuration.hosts
 
 
 class SupervisordRecorder:

@@ -133,8 +133,8 @@ def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Repo
         if run.start_s < write.acknowledged_s + cluster.deadlines.message_s:
             continue  # the start was already on its way
         is_received = run.start_s > timeline.delivered(write.acknowledged_s, write.host, run.host)
-        voters = cluster.history.voters_at(write.acknowledged_s)
-        if isinstance(write.source, Command) and write.host in voters:
+        directors = cluster.history.directors_at(write.acknowledged_s)
+        if isinstance(write.source, Command) and write.host in directors:
             is_received = is_received or run.host == write.host
         violation = Violation(Property.STOP_HOLDS, kind, run.start_s, f"{run} came after {write}")
         report.add(violation, write.exemption or (None if is_received else Exemption.PARTITION))

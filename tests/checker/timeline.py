@@ -38,9 +38,9 @@ class Timeline:
     def delivered(self, at_s: float, sender: str, receiver: str) -> float:
         """Return by when `receiver` has a command that `sender` acknowledged at `at_s`."""
         hosts: tuple[str, ...] = (sender, receiver)
-        voters = self._history.voters_at(at_s)
-        if not set(hosts) <= set(voters):
-            hosts += voters  # members communicate through directors
+        directors = self._history.directors_at(at_s)
+        if not set(hosts) <= set(directors):
+            hosts += directors  # members communicate through directors
         periods = self._periods(hosts, is_global=False)
         return _end_of_gap(periods, at_s, self._deadlines.message_s)
 

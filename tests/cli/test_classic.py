@@ -72,6 +72,13 @@ def test_the_identifier_selects_the_local_entry_before_the_port() -> None:
     assert (settings.local.name, settings.internal_port) == ("c", 65021)
 
 
+def test_the_address_of_the_inet_server_selects_among_entries_with_its_port() -> None:
+    conf = classic_conf("supvisors_list = <a>127.0.0.1, <b>127.0.0.2\n")
+    conf.write_text(conf.read_text().replace(":9002", "127.0.0.2:9002"))
+    assert configured_settings(read(str(conf)))[0].local.name == "b"
+    assert "Set identifier = b" in run("migrate", conf).stderr
+
+
 def test_the_default_event_port_avoids_the_bus_ports() -> None:
     assert load("supvisors_list = 127.0.0.1\ninternal_port = 9003\n")[0].event_port == 9004
 

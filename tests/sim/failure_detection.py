@@ -138,6 +138,13 @@ class FailureDetectionCheck:
                 raise InvariantError("no false death", f"{what} {why}")
         peer_evidence.was_s = self._scheduler.now_s
 
+    def _first_wait_s(self, address: str) -> float:
+        """Return how long an agent must wait for the first heartbeat of a host."""
+        limits = self._limits
+        if self._plan.core and address not in self._plan.core:
+            return min(limits.synchro_timeout_s, limits.inactivity_s)
+        return limits.synchro_timeout_s
+
     def _why_not(
         self,
         agent: Agent,
@@ -167,9 +174,8 @@ class FailureDetectionCheck:
             case S.UNKNOWN if address in evidence.away:
                 return ""
             case S.UNKNOWN:
-                return self._since(
-                    agent, peer_evidence.was_s, self._limits.synchro_timeout_s, "the wait began"
-                )
+                wait_s = self._first_wait_s(address)
+                return self._since(agent, peer_evidence.was_s, wait_s, "the wait began")
             case S.CHECKING:
                 since_s = min(peer_evidence.received_s, peer_evidence.was_s)
                 return self._since(agent, since_s, self._limits.inactivity_s, "it was checked")

@@ -57,6 +57,7 @@ class Plan:
         absent: an address that is down at the end, '' for none.
         may_be_silent: a gentle plan in which hosts may become SILENT, but no program may move.
         directors: empty if every address is a director.
+        core: the directors of a mesh that vote; empty if all do.
         has_incidents: programs crash and change only by planned faults, and commands are rare.
         final_event: happens after the cluster has settled, to show that it still works.
     """
@@ -73,12 +74,18 @@ class Plan:
     directors: tuple[str, ...] = ()
     has_incidents: bool = False
     final_event: FinalEvent = ""
+    core: tuple[str, ...] = ()
 
     @property
     def fences(self) -> bool:
         """Whether a host may be isolated, so that an operator must lift fences at the end."""
         return self.limits.auto_fence or any(fault.kind == "fence" for fault in self.faults)
 
+
+#: Regression tests replay lower seeds, which must keep their plans.
+FIRST_CORE_SEED: Final = 3000
+CORE_SHARE: Final = 0.5
+CORE_SIZE: Final = 3
 
 #: The faults that may hide the hosts that they name.
 HIDES_HOSTS: Final = frozenset(
@@ -379,6 +386,16 @@ _WILD_HOSTS: Final = (
 )
 _WILD_NATS: Final = (*_WILD_HOSTS, *_GENTLE_NATS, _split, _split, _server("lone server", 3.0, 30.0))
 _WILD_STAR: Final = (*_WILD_HOSTS, _partition, _partition, _two("cut", 1.0, 25.0), _TWICE)
+
+
+def with_core(plan: Plan, seed: int) -> Plan:
+    """Return the plan of a seed, in some larger meshes with a core of three hosts."""
+    rng = Random(f"core of {seed}")
+    names = tuple(plan.lists)
+    is_suitable = plan.topology is Topology.MESH and len(names) > CORE_SIZE and not plan.core
+    if seed < FIRST_CORE_SEED or not is_suitable or rng.random() >= CORE_SHARE:
+        return plan
+    return replace(plan, core=tuple(rng.sample(names, CORE_SIZE)))
 
 
 def in_nats_mode(rng: Random) -> Plan:

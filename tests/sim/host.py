@@ -158,6 +158,7 @@ class Setting:
     servers: Servers | None = None
     clock_rate: float = 1.0
     ip: str = ""
+    core: tuple[str, ...] = ()
 
     @property
     def interest(self) -> Interest:
@@ -273,6 +274,7 @@ class Agent:
                 setting.workload.policy,
                 is_batched=True,
                 topology=setting.topology,
+                core=setting.core,
                 consoles=host.cluster
                 or [name for name in setting.addresses if name not in setting.directors],
             ),

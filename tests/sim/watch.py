@@ -260,6 +260,9 @@ class Watch:
         if master is not None and (vote is None or vote.address != master):
             what = f"{agent.host.address} follows {master} but votes for {vote}"
             raise InvariantError("an agent follows only the master that it votes for", what)
+        if self._plan.core and not {master, *agent.view.voters} <= {None, *self._plan.core}:
+            what = f"{agent.host.address} has the master {master}, and voters {agent.view.voters}"
+            raise InvariantError("only the core votes and becomes master", what)
         observed.follows = vote if master is not None else None
         if observed.follows is None:
             return

@@ -28,7 +28,7 @@ from tests.sim.durability import Durability
 from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.expected_state import conflicts, differences, unexplained, unfinished
 from tests.sim.failure_detection import ISOLATED_STATES
-from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh
+from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
 from tests.sim.floods import with_flood
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
@@ -101,7 +101,7 @@ class World:
         has_machines: bool = False,
     ) -> None:
         self._rng = Random(seed)
-        self.plan: Plan = with_flood(plans(self._rng), seed)
+        self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
         names = tuple(self.plan.lists)
         # The text is part of the random seed: changing it changes every recorded run.
         self.workload = workload or random_workload(
@@ -142,7 +142,9 @@ class World:
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
             setting = self._placed(
-                Setting(name, addresses, self.plan.limits, self.workload, make_core)
+                Setting(
+                    name, addresses, self.plan.limits, self.workload, make_core, core=self.plan.core
+                )
             )
             if has_machines or seed >= FIRST_CLONE_SEED:
                 setting = replace(setting, ip=f"10.0.0.{len(self.hosts) + 1}")
@@ -158,6 +160,7 @@ class World:
             programs=self.workload.process_rules,
             applications=self.workload.application_rules,
             directors=self.plan.directors,
+            core=self.plan.core,
             quorum=self.workload.quorum,
             conciliation=self.workload.policy.conciliation,
             deadlines=DEADLINES,

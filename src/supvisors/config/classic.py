@@ -55,13 +55,14 @@ class ClassicContext:
         plugin_file: the file in which `[rpcinterface:supvisors]` begins.
         plugin_options: the options that are set only in that section.
         repeated: the options that are set in both sections.
-        http_port: the port of supervisord's `[inet_http_server]`, if it has one.
+        http_host, http_port: the address of supervisord's `[inet_http_server]`, if it has one.
         directory: where supervisord was started. The plugin has already made paths absolute.
     """
 
     plugin_file: str = ""
     plugin_options: tuple[str, ...] = ()
     repeated: tuple[str, ...] = ()
+    http_host: str = ""
     http_port: int | None = None
     directory: str = ""
 
@@ -212,9 +213,12 @@ class Translation:
     def _find_local(self, instances: Sequence[_Instance]) -> _Instance | None:
         port = self._context.http_port
         same_port = [each for each in instances if each.http_port == port]
-        found = [each for each in instances if each.entry.name == self.identifier] or [
-            each for each in same_port if self._host.has(each.entry.host)
-        ]
+        found = (
+            [each for each in instances if each.entry.name == self.identifier]
+            # Several supervisords on one machine can share a port if each has its own IP address.
+            or [each for each in same_port if each.entry.host == self._context.http_host]
+            or [each for each in same_port if self._host.has(each.entry.host)]
+        )
         if len(found) == 1:
             return found[0]
         if found:

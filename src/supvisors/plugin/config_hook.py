@@ -211,7 +211,7 @@ def collect(
         "plugin_file": plugin_file,
         "plugin_options": tuple(name for name in in_plugin if name not in own),
         "repeated": repeated,
-        "http_port": _inet_port(parser, expansions),
+        **_inet_address(parser, expansions),
         "directory": directory,
     }
     found = replace(found, has_fixed_addresses=_has_fixed_addresses(parser), classic=classic)
@@ -244,14 +244,15 @@ def _absolute(option: str, value: str, directory: str) -> str:
     return " ".join(os.path.join(directory, path) for path in paths)
 
 
-def _inet_port(parser: Any, expansions: Mapping[str, object]) -> int | None:
-    """Return the port of the first `[inet_http_server]`, or None if there is no valid one."""
+def _inet_address(parser: Any, expansions: Mapping[str, object]) -> dict[str, Any]:
+    """Return `http_host` and `http_port` of the first `[inet_http_server]`, if it is valid."""
     section = next((name for name in parser.sections() if name.startswith("inet_http_server")), "")
     try:
         address = expand(_written(parser, section).get("port", ""), expansions, "port")
-        return int(address.rpartition(":")[2])
+        host, _, port = address.strip().rpartition(":")
+        return {"http_host": host.lower(), "http_port": int(port)}
     except ValueError:
-        return None
+        return {}
 
 
 def _has_fixed_addresses(parser: Any) -> bool:

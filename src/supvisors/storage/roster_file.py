@@ -58,8 +58,9 @@ def initial_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[Ro
         keeps_hosts = settings.servers and not settings.is_member
         return _with_earlier_hosts(configured, saved, local.name) if keeps_hosts else configured
     entries = {entry.name: entry for entry in sorted(saved, key=lambda e: (e.slot, e.name))}
-    for entry in settings.addresses:  # a director that the option names is always known
-        if entry.name not in entries and (entry == local or entry.name in settings.directors):
+    named = (*settings.directors, *settings.core)
+    for entry in settings.addresses:  # a director that an option names is always known
+        if entry.name not in entries and (entry == local or entry.name in named):
             slot = 1 + max(each.slot for each in entries.values())
             entries[entry.name] = RosterEntry(entry.name, slot, entry.host, entry.port or 0)
     return tuple(entries.values())

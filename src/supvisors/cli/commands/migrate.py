@@ -27,6 +27,7 @@ from supvisors.config import (
     leaves_loopback,
     locate_in_files,
 )
+from supvisors.config.addresslist import find_local
 from supvisors.config.classic import Translation
 from supvisors.config.problem import PLUGIN_SECTION, SECTION
 from supvisors.system.host_facts import host_facts
@@ -118,6 +119,10 @@ def _manual_steps(reading: ParsedConf, settings: Settings | None) -> Iterator[st
         yield f"Add the printed section to {reading.file}."
     if moved := (*context.plugin_options, *context.repeated):
         yield f"Remove these options from [{PLUGIN_SECTION}]: {', '.join(moved)}."
+    if settings is not None and (settings.local,) != find_local(
+        settings.addresses, reading.identifier, settings.internal_port, host_facts()
+    ):
+        yield f"Set identifier = {settings.local.name} in [supervisord], to select this host."
     if settings is not None and len(settings.addresses) > 1 and leaves_loopback(settings.local):
         ports = ", ".join(str(settings.internal_port + offset) for offset in BUS_PORT_OFFSETS)
         yield f"Allow the other hosts to connect to the TCP ports {ports}."

@@ -113,6 +113,7 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
         problem = f"quorum = {settings.quorum} leaves no master once any host is lost"
         return "quorum", _Cause(Reason.QUORUM, problem, "Add a host, or remove this option")
     if len(settings.voters) == 1:
+        option = "core" if settings.core else "directors"
         problem = (
             f"only {settings.voters[0]} can be the master, and no program is moved while that "
             "host is down"
@@ -120,10 +121,10 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
         cause = _Cause(
             Reason.SINGLE_DIRECTOR,
             problem,
-            "Name three directors (hosts that can become master) in the 'directors' option",
+            f"Name three directors (hosts that can become master) in the '{option}' option",
             is_certain=False,
         )
-        return "directors", cause
+        return option, cause
     return None
 
 

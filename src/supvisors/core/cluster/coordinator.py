@@ -177,9 +177,9 @@ class Coordinator:
         self.changed |= changed
         if not self.directors.is_member and self._is_accepted:
             self.roster.is_reported_removed = False  # their roster has arrived
-        self.leadership.update_votes(changed & membership.directors)
-        self.leadership.update_followed_epochs(changed, membership.directors, membership.usable)
-        is_new = self._find_master(membership.usable & membership.directors, has_quorum)
+        self.leadership.update_votes(changed & membership.voters)
+        self.leadership.update_followed_epochs(changed, membership.voters, membership.usable)
+        is_new = self._find_master(membership.usable & membership.voters, has_quorum)
         self._follow_master_state(is_new)
         if self.directors.is_member:
             return

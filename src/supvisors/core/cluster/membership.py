@@ -93,7 +93,7 @@ class Membership(Reachability):
         self._local = shared.addresses.local
         self._limits = limits
         #: The hosts for which startup waits.
-        self._awaited = self.directors if directors.core else EVERY_ADDRESS
+        self._awaited = self.core or EVERY_ADDRESS
         self._roster = roster
         self._absences = absences
         self._probes = probes
@@ -141,6 +141,11 @@ class Membership(Reachability):
         """Suspend timeouts while NATS is unreachable, and for one inactivity timeout afterwards."""
         self._held_s = self._clock.now + self._limits.inactivity_s if link.is_up else _FOREVER_S
         self._mass_s = NEVER
+
+    @property
+    def voters(self) -> AddressSet:
+        """The directors that take part in elections."""
+        return self.core or self.directors
 
     @property
     def is_held(self) -> bool:

@@ -40,7 +40,8 @@ class Reachability:
         inactivity_s: how long a peer may be silent.
 
     Attributes:
-        directors: the hosts that can become master.
+        directors: the hosts that can send commands and, unless `core` is set, become master.
+        core: the hosts in the option `core`.
         observers: the hosts that receive all heartbeats, so their reports on other hosts count.
         usable: the RUNNING peers with which heartbeats arrive in both directions.
         presumed_alive: the peers that this agent reports as reachable: their heartbeats arrive, or
@@ -67,8 +68,9 @@ class Reachability:
         self._unlisted_at = ReportIndex()
         self._roles = directors
         self.directors = (
-            shared.addresses.set_of(directors.voters) if directors.voters else EVERY_ADDRESS
+            shared.addresses.set_of(directors.names) if directors.names else EVERY_ADDRESS
         )
+        self.core = shared.addresses.set_of(directors.core)
         self.observers = self.directors if directors.has_members else EVERY_ADDRESS
         self.usable = NO_ADDRESSES
         self.presumed_alive = NO_ADDRESSES
