@@ -215,6 +215,24 @@ def test_modified_or_truncated_invitation_is_rejected() -> None:
                 read_invitation(other)
 
 
+def test_joining_host_receives_several_rules_files_as_one(tmp_path: Path) -> None:
+    (tmp_path / "a.xml").write_text('<root><alias name="all">alpha, gamma, gpu</alias></root>')
+    (tmp_path / "b.xml").write_text(
+        '<root><application name="shop"><programs><program name="db">'
+        "<identifiers>all</identifiers></program></programs></application></root>"
+    )
+    it = Director(tmp_path, True, rules_files=str(tmp_path / "?.xml"))
+    conf = it.host("gamma")
+
+    async def scenario() -> None:
+        assert await it.join(it.admission.invite(60), conf) == ""
+
+    run_scenario(it, scenario)
+    data = Path(key_target_of(conf).settings.rules_file or "").read_bytes()
+    rules = parse_rules(data, "rules.xml", None)[0]
+    assert rules.process("shop", "db").addresses == ("alpha", "gamma", "@gpu")
+
+
 def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Path) -> None:
     (tmp_path / "rules.xml").write_text("<root/>")
     shared = {"quorum": "2", "auto_fence": "true", "starting_strategy": "LESS_LOADED"}

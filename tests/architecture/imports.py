@@ -66,7 +66,7 @@ ALLOWED = {
     "rules": _allow(
         "model config formula patterns runs",
         "lxml",
-        PURE | {"graphlib", "hashlib", "importlib", "urllib"},
+        PURE | {"glob", "graphlib", "hashlib", "importlib", "os", "urllib"},
     ),
     "core.records": _core(""),
     "core.messages": _core("model core.records"),

@@ -24,7 +24,8 @@ MIB = 1024 * 1024
 
 #: Semantics, section 10, and `user`.
 NAMES = """
-    address_list internal_port event_port event_host rules_file auto_fence synchro_timeout
+    address_list internal_port event_port event_host rules_file rules_files auto_fence
+    synchro_timeout
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
     statistics cluster cluster_name cluster_credentials cluster_cert cluster_key cluster_ca consoles
@@ -36,6 +37,7 @@ GOOD: list[tuple[str, str, Any]] = [
     ("internal_port", "1", 1),
     ("internal_port", "65531", 65531),
     ("event_port", "65535", 65535),
+    ("rules_files", "/etc/*.xml\n /a.xml", ("/etc/*.xml", "/a.xml")),
     ("rules_file", "/etc/rules.xml", "/etc/rules.xml"),
     ("auto_fence", "true", True),
     ("auto_fence", "Yes", True),
@@ -99,6 +101,7 @@ BAD = [
     ),
     ("journal_max_mb", "-1", "not in the range from 0 to 100000"),
     ("journal_max_days", "0", "not in the range from 1 to 3650"),
+    ("rules_files", "/a.xml *.xml", "not an absolute path"),
     ("rules_file", "rules.xml", "not an absolute path"),
     ("logfile", "/a\n/b", "the path contains a line break or another control character"),
     ("auto_fence", "maybe", "not a boolean value"),

@@ -205,3 +205,54 @@ def test_warns_in_nats_mode_if_the_rules_file_names_an_unknown_host(tmp_path: Pa
             assert "have not joined the cluster: bta" in warnings(hosts, "alpha")
             hosts.by_name["alpha"].rpc().supvisors.apply_rules(rules(1, "alpha"))
             assert "have not joined" not in warnings(hosts, "alpha")
+
+
+CLASSIC_RULES: Final = """<root><application name="station"><start_sequence>1</start_sequence>
+<operational_status>'radio' and any('lamp.*')</operational_status><programs>
+<program name="radio"><reference>m</reference><identifiers>gpu, beta</identifiers></program>
+<program pattern="lamp"><start_sequence>1</start_sequence></program>
+</programs></application></root>"""
+MODEL: Final = """<root><model name="m"><start_sequence>1</start_sequence>
+<expected_loading>{}</expected_loading></model></root>"""
+
+
+def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) -> None:
+    options = f"{QUICK}\nrules_files = %(here)s/rules_*.xml\nstate_dir = %(here)s/state"
+    written = programs({"station": ("radio", "lamp1", "lamp2")})
+    with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=written) as hosts:
+        for name in hosts.names:
+            (tmp_path / name / "rules_a.xml").write_text(CLASSIC_RULES)
+            (tmp_path / name / "rules_b.xml").write_text(MODEL.format(1))
+        hosts.start()
+        wait_copies(hosts, RADIO, ["beta"])
+        api = hosts.by_name["alpha"].rpc().supvisors
+
+        def flags() -> tuple[bool, bool]:
+            status = api.get_application_info("station")
+            return status["major_failure"], status["minor_failure"]
+
+        wait_for(lambda: api.get_application_info("station")["statename"] == "RUNNING", hosts.logs)
+        assert flags() == (False, False)
+        api.stop_process("station:lamp1")
+        wait_for(lambda: flags() == (False, True), hosts.logs)
+        api.stop_process("station:lamp2")
+        wait_for(lambda: flags() == (True, False), hosts.logs)
+
+        (tmp_path / "alpha" / "rules_b.xml").write_text(MODEL.format(2))
+        assert api.reload_rules().count(": applied") == 2
+        assert "not in use" in warnings(hosts, "beta")
+        assert f"{tmp_path / 'alpha'}/rules_b.xml is not in use" not in warnings(hosts, "alpha")
+
+        # The stored rules do not depend on the files.
+        for file in (tmp_path / "beta").glob("rules_*.xml"):
+            file.unlink()
+        hosts.by_name["beta"].ctl("restart", "supvisors")
+        hosts.wait_operation()
+        (rule,) = hosts.by_name["beta"].rpc().supvisors.get_process_rules(RADIO)
+        assert (rule["expected_loading"], rule["addresses"]) == (2, ["@gpu", "beta"])
+
+        (tmp_path / "alpha" / "rules_b.xml").write_text(MODEL.format(3))
+        files = (tmp_path / "alpha").glob("rules_*.xml")
+        done = run(hosts, "beta", "rules", "apply", "--yes", *files)
+        assert f"~ program {RADIO}: expected_loading 2 -> 3" in done.stdout, done.stderr
+        assert loading(hosts, "alpha") == 3

@@ -6,15 +6,16 @@ import pytest
 
 from supvisors.config import ConfigError
 from supvisors.patterns import HINT
-from supvisors.rules import load_rules, parse_rules
+from supvisors.rules import parse_rules, read_configured_files
+from tests.config.test_settings import parse
 from tests.rules.harness import ADDRESSES, errors_of, in_application, in_program
 
 PROGRAM = "application shop, program web"
 RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</start_sequence>."
 PROGRAM_ELEMENTS = (
-    "addresses, instances, required, start_sequence, stop_sequence, wait_exit, expected_loading, "
-    "loading, starting_failure_strategy, running_failure_strategy, extra_args, "
-    "self_fence, memory_limit, requires, reference, readiness, liveness"
+    "addresses, identifiers, instances, required, start_sequence, stop_sequence, wait_exit, "
+    "expected_loading, loading, starting_failure_strategy, running_failure_strategy, "
+    "extra_args, self_fence, memory_limit, requires, reference, readiness, liveness"
 )
 ADDRESSES_CURE = (
     "Use hosts, aliases or @labels separated by commas, or * for all hosts; add either # or @ to "
@@ -219,7 +220,7 @@ def test_an_unreadable_rules_file_is_reported_at_the_rules_file_option(tmp_path:
         (f"{tmp_path}", "Is a directory"),
     ]:
         with pytest.raises(ConfigError) as caught:
-            load_rules(path, ADDRESSES, lambda option: ("conf", 7))
+            read_configured_files(parse({"rules_file": path})[0], lambda option: ("conf", 7))
         (problem,) = caught.value.problems
         assert str(problem) == (
             f"conf:7: [supvisors] rules_file = '{path}': cannot read the rules file ({words}). "

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from supvisors.config import ConfigError
-from supvisors.rules import load_rules
-from supvisors.rules.document import parse
+from supvisors.rules import parse_rules, read_file
+from supvisors.rules.document import parse_root
 from supvisors.rules.table import BYTES_MAX
 from tests.rules.harness import ADDRESSES, FILE, book, errors_of
 
@@ -51,13 +51,13 @@ def test_an_external_entity_is_rejected(tmp_path: Path) -> None:
 
 def test_an_oversized_file_is_rejected_without_reading_all_of_it() -> None:
     blank = b"<root/>" + b" " * (BYTES_MAX - len(b"<root/>"))
-    assert parse(blank, FILE).root.tag == "root"
+    assert parse_root(blank, FILE).tag == "root"
     (message,) = errors_of(blank + b" ")
     assert (
         message == f" the file is larger than {BYTES_MAX} bytes. Check that this is the rules file."
     )
     with pytest.raises(ConfigError, match="larger than"):
-        load_rules("/dev/zero", ADDRESSES, lambda option: ("", None))
+        parse_rules(read_file("/dev/zero"), FILE, ADDRESSES)
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from supvisors.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
-from supvisors.rules.document import parse
+from supvisors.rules.document import parse_root, schema_errors
 from supvisors.rules.table import ADDRESS_LIST, APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
 from tests.rules.harness import FILE, book, in_application, in_program
 
@@ -26,6 +26,8 @@ OF_A_PROGRAM = [
     ("addresses", " gamma ,\n alpha ", "addresses", ("gamma", "alpha")),
     ("addresses", "*", "addresses", ("*",)),
     ("addresses", " # ", "addresses", ("#",)),
+    ("identifiers", "beta", "addresses", ("beta",)),
+    ("wait_exit", "1", "wait_exit", True),
     ("instances", "one", "single", True),
     ("instances", "each", "single", False),
     ("required", "false", "required", False),
@@ -63,6 +65,8 @@ OF_AN_APPLICATION = [
     ("self_fence", "30", "self_fence", 30),
     *[("distribution", each.name, "distribution", each) for each in Distribution],
     ("operational_status", "'db' or 'web'", "operational_status", "'db' or 'web'"),
+    ("distributed", "false", "distribution", Distribution.SINGLE_INSTANCE),
+    ("distributed", "1", "distribution", Distribution.ALL_INSTANCES),
     ("requires", "store", "requires", ("store",)),
 ]
 
@@ -70,7 +74,7 @@ OF_AN_APPLICATION = [
 BAD = {
     "addresses": ["", ",", "#alpha", "alpha beta", "alpha\u3000beta", "**"],
     "instances": ["", "ONE", "two", "one one"],
-    "required": ["", "TRUE", "yes", "1"],
+    "required": ["", "TRUE", "yes", "2"],
     "start_sequence": [
         "",
         "1.0",
@@ -84,7 +88,7 @@ BAD = {
         "--1",
     ],
     "stop_sequence": ["", "last", "99999"],
-    "wait_exit": ["", "0", "True"],
+    "wait_exit": ["", "00", "True"],
     "expected_loading": ["", "-1", "101", "10%"],
     "loading": ["", "-1", "101", "10%"],
     "starting_strategy": ["", "config", "RANDOM"],
@@ -92,6 +96,8 @@ BAD = {
     "running_failure_strategy": ["", "ABORT", "RESTART PROCESS"],
     "extra_args": ["", "ALL", "remote"],
     "self_fence": ["", "-1", "3601", "30s"],
+    "identifiers": ["", "alpha beta"],
+    "distributed": ["", "no"],
     "distribution": ["", "single_node", "true"],
     "operational_status": [""],
     "memory_limit": ["", "512", "0MB", "1.5GB", "2gb", "2 GB", "100KB", "-1MB"],
@@ -147,13 +153,13 @@ def test_every_hint_shows_a_valid_example_value(row: Any) -> None:
 def test_parser_and_schema_reject_the_same_values(element: str, text: str) -> None:
     """Each element is in a valid position, so only its value can be rejected."""
     wrap = in_application if element in {row.name for row in APPLICATION_ELEMENTS} else in_program
-    document = parse(wrap(f"<{element}>{text}</{element}>").encode(), FILE)
+    root = parse_root(wrap(f"<{element}>{text}</{element}>").encode(), FILE)
     rows = {row.name: row for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
     if text not in ("alpha\u3000beta", "small"):  # unknown names, which other tests are about
         with pytest.raises(ValueError, match=r"\w"):
             rows[element].kind.read(text.strip(" \t\r\n"))
     if text != "alpha\u3000beta":
-        assert document.schema_errors != ()
+        assert schema_errors(root) != ()
 
 
 def test_stop_sequence_defaults_to_start_sequence() -> None:

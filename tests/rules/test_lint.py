@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.rules import lint_rules, load_rules
+from supvisors.rules import lint_rules, parse_rules
 from tests.rules.harness import ADDRESSES, FILE, book, in_application
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "rules.xml"
@@ -91,7 +91,7 @@ def test_warns_about_an_unknown_application() -> None:
 
 
 def test_the_example_rules_cause_no_warning() -> None:
-    rules, warnings = load_rules(str(EXAMPLE), ADDRESSES, lambda option: ("", None))
+    rules, warnings = parse_rules(EXAMPLE.read_bytes(), str(EXAMPLE), ADDRESSES)
     assert warnings == ()
     assert lint_rules(rules, PROGRAMS, len(ADDRESSES)) == ()
     assert sum(map(len, PROGRAMS.values())) == 20
@@ -99,7 +99,7 @@ def test_the_example_rules_cause_no_warning() -> None:
 
 
 def test_the_example_rules_match_their_comments() -> None:
-    rules, _ = load_rules(str(EXAMPLE), ADDRESSES, lambda option: ("", None))
+    rules, _ = parse_rules(EXAMPLE.read_bytes(), str(EXAMPLE), ADDRESSES)
     database = rules.process("storage", "database")
     assert (database.required, database.expected_loading) == (True, 40)
     assert database.addresses == ("alpha", "beta")

@@ -6,23 +6,24 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.rules.diagnostics import Diagnostics
-from supvisors.rules.document import parse
 from supvisors.rules.reader import read
 from supvisors.rules.resolve import resolve
+from supvisors.rules.rule_set import combine
 from tests.rules.harness import ADDRESSES, FILE, check
 
 words = st.sampled_from(
     "true false one each 0 1 2 -1 100 101 alpha beta gamma * # , STOP ABORT CONTINUE CONFIG "
-    "RESTART_PROCESS small disks x".split()
+    "RESTART_PROCESS small disks x 2GB :web shop:web SINGLE_NODE 'web' not".split()
 )
 tags = st.sampled_from(
     "root application program model alias addresses instances required start_sequence "
     "stop_sequence wait_exit expected_loading loading starting_strategy reference "
-    "starting_failure_strategy running_failure_strategy colour".split()
+    "starting_failure_strategy running_failure_strategy colour identifiers programs pattern "
+    "distributed distribution requires memory_limit operational_status readiness liveness".split()
 )
 attributes = st.dictionaries(
-    st.sampled_from(["name", "pattern", "colour"]),
-    st.sampled_from(["shop", "small", "disks", "web", "web:1", "", "alpha"]),
+    st.sampled_from(["name", "pattern", "colour", "exec", "tcp", "period"]),
+    st.sampled_from(["shop", "small", "disks", "web", "web:1", "", "alpha", "80"]),
     max_size=2,
 )
 
@@ -73,8 +74,8 @@ def test_a_corrupted_file_gives_rules_or_a_config_error(text: str, at: int, dama
 @given(files)
 def test_the_schema_accepts_every_file_that_the_parser_accepts(text: str) -> None:
     """This ensures that users never see the schema validator's less helpful messages."""
-    document = parse(text.encode(), FILE)
     diagnostics = Diagnostics(FILE)
+    document = combine({FILE: text.encode()}, ADDRESSES, None, diagnostics)
     resolve(read(document.root, ADDRESSES, diagnostics), FILE, diagnostics)
     if not diagnostics.problems:
         assert document.schema_errors == ()

@@ -30,12 +30,13 @@ from supvisors.bus.invitation import (
 from supvisors.bus.recent import RECENT_S
 from supvisors.bus.zmq.invitation_port import InvitationPort
 from supvisors.bus.zmq.sockets import BusPortInUseError
-from supvisors.config import Settings, shared_options
+from supvisors.config import ConfigError, Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request, RosterEntry
 from supvisors.keys import Keys
 from supvisors.model import Topology
+from supvisors.rules import combine_files, find_files
 from supvisors.shared.files import read_whole
 from supvisors.system.log import Log
 
@@ -328,16 +329,19 @@ class InvitationService:
             host_keys = {
                 n: tuple(filter(None, (known_keys[n], keys.pending.get(n)))) for n in names
             }
-        rules = self._stored_rules() or _read_rules_file(settings.rules_file)
+        rules = self._stored_rules() or _local_rules(settings, name)
         return Welcome("", roster, host_keys, options, rules)
 
 
-def _read_rules_file(file: str | None) -> bytes | None:
+def _local_rules(settings: Settings, joining: str) -> bytes | None:
+    """Return this host's rules files as one file for the host `joining`, or None without any."""
+    names = settings.rule_names and [*settings.rule_names, joining]
     try:
-        return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
-    except OSError as error:
+        files = {path: read_whole(path, WELCOME_BYTES_MAX // 2) for path in find_files(settings)}
+        return combine_files(files, names, settings) if files else None
+    except (ConfigError, OSError) as error:
         text = (
-            f"the inviting host cannot read {file} ({error.strerror}). Hint: make the file "
-            "readable, then join again"
+            f"the inviting host cannot read its rules ({error}). Hint: make the file readable and "
+            "valid, then join again"
         )
         raise CommandRejectedError("FAILED", text) from error

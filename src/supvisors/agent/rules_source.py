@@ -6,16 +6,17 @@ import base64
 import os
 import time
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.context import CheckedRules
+from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
 from supvisors.config import ConfigError, Settings
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
-from supvisors.rules import ClusterRules, parse_rules
+from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
 from supvisors.rules.changes import changes
 from supvisors.rules.table import BYTES_MAX
 
@@ -73,8 +74,8 @@ class RulesSource:
         self.stored = stored
         self._edited_after_ns = stored.applied_ns
         self._parsed: tuple[RulesRecord, ClusterRules | None] = (NO_STORED_RULES, None)
-        #: The inode and change time of the local file, and its digest or None if it is invalid.
-        self._file_digest: tuple[tuple[int, int] | None, str | None] = (None, None)
+        #: The inodes and change times of the local files, and their digest or None if invalid.
+        self._file_digest: tuple[list[tuple[int, int]], str | None] = ([], None)
 
     def set_stored(self, stored: RulesRecord) -> None:
         """Record the cluster-wide rules that are now active on this host."""
@@ -85,7 +86,7 @@ class RulesSource:
     def parse(self, record: RulesRecord) -> ClusterRules | None:
         """Parse the rules file that is stored in `record`; return None if it is invalid."""
         if record.data != self._parsed[0].data:
-            self._parsed = record, _parse_or_none(text_of(record), record.file)
+            self._parsed = record, _parse_or_none({record.file: text_of(record)}, None, None)
         return self._parsed[1]
 
     def rules_for_core(self, record: RulesRecord) -> RuleBook | None:
@@ -112,38 +113,41 @@ class RulesSource:
 
     # --- for commands ----------------------------------------------------------------------
 
-    def check(self, text: bytes, file: str, *, is_reload: bool = False) -> CheckedRules:
+    def check(self, text: bytes, file: str) -> CheckedRules:
         """Validate a rules file against the host list, and compare it with the active rules."""
+        return self._check({file: text}, is_reload=False)
+
+    def _check(self, files: Mapping[str, bytes], *, is_reload: bool) -> CheckedRules:
         try:
-            rules, warnings = parse_rules(text, file, self._host_names())
+            rules, warnings = parse_files(files, self._host_names(), self._settings())
         except ConfigError as error:
             problem = f"the rules were not changed, because they are invalid: {error}"
             raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
-        data = base64.b64encode(zlib.compress(text)).decode()
-        record = RulesRecord(0, data, rules.digest, file, time.time_ns(), is_reload)
+        data = base64.b64encode(zlib.compress(rules.text)).decode()
+        name = rules.file[-FILE_NAME_LENGTH_MAX:]
+        record = RulesRecord(0, data, rules.digest, name, time.time_ns(), is_reload)
         active = self._active()
         return CheckedRules(
             record, rules, active.digest, list(changes(active, rules)), list(map(str, warnings))
         )
 
     def check_local_file(self) -> CheckedRules | None:
-        """Validate this host's `rules_file`; return its rules and changes, or None if unset."""
+        """Validate this host's rules files; return their rules and changes, or None without any."""
         settings = self._settings()
-        file = settings.rules_file
-        if file is None:
+        if not settings.has_rules_files:
             return None
         host = settings.local.name
         try:
-            changed_ns = os.stat(file).st_ctime_ns
-            text = _read(file)
-        except OSError as error:
-            problem = (
-                f"the rules were not changed, because {host} cannot read {file} "
-                f"({error.strerror}). Hint: check the path, and that the agent's user can read it"
-            )
+            files = read_configured_files(settings, lambda _option: (host, None))
+            # The removal of a file that a glob matched changes only its directory.
+            directories = map(os.path.dirname, files) if settings.rules_files else ()
+            changed_ns = max(os.stat(path).st_ctime_ns for path in (*files, *directories))
+        except (ConfigError, OSError) as error:
+            problem = f"the rules were not changed, because {host} cannot read them: {error}"
             raise CommandRejectedError("FAILED", problem) from error
-        checked = self.check(text, file, is_reload=True)
+        checked = self._check(files, is_reload=True)
         if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
+            file = " ".join(files)
             problem = (
                 f"the rules were not changed, because {file} on {host} is older than the active "
                 f"rules. Hint: to go back to that file, run 'supvisors rules apply {file}' there"
@@ -154,26 +158,28 @@ class RulesSource:
     # --- warnings --------------------------------------------------------------------------
 
     def file_warnings(self) -> Iterator[str]:
-        """Yield a warning if the local rules file differs from the stored rules, which are used.
+        """Yield a warning if the local rules files differ from the stored rules, which are used.
 
-        A file that has not changed since `supvisors rules apply` causes no warning.
+        Files that have not changed since `supvisors rules apply` cause no warning.
         """
-        file = self._settings().rules_file
+        settings = self._settings()
         stored = self.stored
-        if file is None or not stored.timestamp:
+        paths = find_files(settings) if stored.timestamp else []
+        if not paths:
             return
         try:
-            status = os.stat(file)
+            version = [(status.st_ino, status.st_ctime_ns) for status in map(os.stat, paths)]
             # After `rules apply`, the old files on all hosts are known to be outdated.
-            if not stored.is_reload and status.st_ctime_ns < self._edited_after_ns:
+            if not stored.is_reload and all(ns < self._edited_after_ns for _, ns in version):
                 return
-            version = status.st_ino, status.st_ctime_ns
             if version != self._file_digest[0]:
-                rules = _parse_or_none(_read(file), file)
+                files = {path: read_file(path) for path in paths}
+                rules = _parse_or_none(files, settings.rule_names, settings)
                 self._file_digest = version, rules.digest if rules is not None else None
         except OSError:
             return  # deleting the file is a valid way to use only the stored rules
         if self._file_digest[1] != stored.digest:
+            file = " ".join(paths)
             yield (
                 f"the rules file {file} is not in use, and differs from the rules that the cluster "
                 f"has stored. Hint: run 'supvisors rules apply {file}' to use it on all hosts, or "
@@ -198,13 +204,10 @@ class RulesSource:
             )
 
 
-def _read(file: str) -> bytes:
-    with open(file, "rb") as stream:
-        return stream.read(BYTES_MAX + 1)
-
-
-def _parse_or_none(text: bytes, file: str) -> ClusterRules | None:
+def _parse_or_none(
+    files: Mapping[str, bytes], addresses: Sequence[str] | None, settings: Settings | None
+) -> ClusterRules | None:
     try:
-        return parse_rules(text, file, None)[0]
+        return parse_files(files, addresses, settings)[0]
     except ConfigError:
         return None

@@ -36,7 +36,7 @@ from supvisors.keys import Keys
 from supvisors.model import Topology
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
-from supvisors.rules import ClusterRules, load_rules
+from supvisors.rules import ClusterRules, parse_files, read_configured_files
 from supvisors.shared.instance import from_json
 from supvisors.storage.credentials import nats_problems
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
@@ -140,10 +140,11 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bo
     Raises:
         StartupError: the file is needed and invalid. The message lists all errors.
     """
-    if settings.rules_file is None:
+    if not settings.has_rules_files:
         return ClusterRules()
     try:
-        rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
+        files = read_configured_files(settings, _where(hello))
+        rules, warnings = parse_files(files, settings.rule_names, settings)
     except ConfigError as error:
         if is_needed:
             raise _startup_error(error.problems) from error

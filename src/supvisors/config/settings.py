@@ -49,6 +49,7 @@ class Settings:
         event_port: the port of the event interface, on `EVENT_HOST` and on `event_host`.
         event_host: the IP address for event clients on other hosts, if any.
         rules_file: the path of the rules file, if any.
+        rules_files: the globs for several rules files; empty if `rules_file` is set.
         synchro_timeout_s: how long to wait for the other hosts at startup.
         inactivity_ticks: the number of missed heartbeats after which a host times out.
         quorum: how many hosts must reach each other before one of them can become master.
@@ -92,6 +93,7 @@ class Settings:
     loglevel: str
     user: str | None
     statistics: bool
+    rules_files: tuple[str, ...] = ()
     cluster: ClusterOption = MESH
     cluster_name: str = CLUSTER_NAME
     cluster_credentials: str | None = None
@@ -128,6 +130,11 @@ class Settings:
         if not self.is_member:
             return self.addresses
         return tuple(e for e in self.addresses if e == self.local or e.name in self.directors)
+
+    @property
+    def has_rules_files(self) -> bool:
+        """Whether `rules_file` or `rules_files` is set."""
+        return self.rules_file is not None or bool(self.rules_files)
 
     @property
     def rule_names(self) -> list[str] | None:
@@ -186,6 +193,7 @@ def parse_settings(
         _set_quorum(reader, values)
     if not reader.has_error("address_list", "internal_port"):
         _set_local(reader, values, identifier, host)
+    _check_rules_options(reader)
     if not reader.has_error("event_port", "internal_port"):
         _check_ports(reader, values)
     core = values["core"]
@@ -232,6 +240,12 @@ def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
             f"the quorum is larger than the number of {voters}, which is {count}",
             f"Use a number up to {count}, for example: quorum = {default_quorum(count)}",
         )
+
+
+def _check_rules_options(reader: SectionReader) -> None:
+    if reader.is_set("rules_file") and reader.is_set("rules_files"):
+        hint = "Add the path in rules_file to rules_files, and remove rules_file"
+        reader.add_error("rules_files", "rules_file is also set", hint)
 
 
 def _check_cluster(reader: SectionReader, values: Mapping[str, Any]) -> None:

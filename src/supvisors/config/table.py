@@ -141,6 +141,17 @@ def path_kind(example: str) -> OptionKind:
     )
 
 
+def _read_globs(text: str) -> tuple[str, ...]:
+    return tuple(map(_read_path, text.split() or [text]))
+
+
+_GLOBS: Final = OptionKind(
+    _read_globs,
+    "absolute paths that may contain wildcards, separated by white space",
+    "%(here)s/rules/*.xml",
+)
+
+
 def _read_word(text: str) -> str:
     if not re.fullmatch(r"[^\s:]+", text):
         raise ValueError("the value contains a space or a colon")
@@ -261,6 +272,17 @@ OPTIONS: Final = (
             "The [rules](rules.md) define which applications Supvisors manages, where they run "
             "and what happens when they fail. Use the same file on every host, or install "
             "the rules with `supvisors rules apply`, which overrides this file."
+        ),
+    ),
+    Option(
+        "rules_files",
+        _GLOBS,
+        (),
+        "Globs for several XML files that form one set of rules.",
+        default_text="none",
+        details=(
+            "Use it instead of `rules_file` to [split the rules](rules.md#using-several-files). "
+            "Each glob must match at least one file."
         ),
     ),
     Option(

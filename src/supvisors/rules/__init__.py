@@ -1,4 +1,4 @@
-"""Parses the XML rules file into an immutable `ClusterRules`.
+"""Parses the XML rules files into an immutable `ClusterRules`.
 
 Invalid input raises a single `ConfigError` that lists all errors, each with its file, line,
 element, value and a hint (docs/internals/semantics.md, section 9).
@@ -6,71 +6,130 @@ element, value and a hint (docs/internals/semantics.md, section 9).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import glob
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
-from supvisors.config import ConfigError, ConfigProblem, Where
+from supvisors.config import ConfigError, ConfigProblem, Settings, Where
 from supvisors.rules.cluster_rules import ClusterRules
-from supvisors.rules.diagnostics import Diagnostics
+from supvisors.rules.diagnostics import Diagnostics, in_file_order
 from supvisors.rules.lint import lint_rules
 from supvisors.rules.table import BYTES_MAX
 
-__all__ = ["OPTION", "ClusterRules", "lint_rules", "load_rules", "parse_rules"]
+__all__ = [
+    "ClusterRules",
+    "combine_files",
+    "find_files",
+    "lint_rules",
+    "parse_files",
+    "parse_rules",
+    "read_configured_files",
+    "read_file",
+]
 
-OPTION: Final = "rules_file"
 _SCHEMA_HINT: Final = "Correct the element so that it matches the schema rules.xsd"
 
 
-def load_rules(
-    path: str, addresses: Sequence[str] | None, where: Where
-) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
-    """Read a rules file, and return its rules and any warnings.
+def read_file(path: str) -> bytes:
+    """Return the content of a rules file, or enough of it to find that it is too large."""
+    with open(path, "rb") as stream:
+        return stream.read(BYTES_MAX + 1)
+
+
+def find_files(settings: Settings) -> list[str]:
+    """Return the path in `rules_file`, or the sorted files that `rules_files` matches now."""
+    if settings.rules_file is not None:
+        return [settings.rules_file]
+    paths = sorted(path for pattern in settings.rules_files for path in _matches(pattern))
+    return list({os.path.realpath(path): path for path in paths}.values())
+
+
+def _matches(pattern: str) -> list[str]:
+    return [path for path in glob.glob(pattern) if os.path.isfile(path)]
+
+
+def read_configured_files(settings: Settings, where: Where) -> dict[str, bytes]:
+    """Return the content of each of this host's rules files, by path. There may be none.
 
     Args:
-        addresses: the valid host names, or None to accept any name.
-        where: locates the option `rules_file`, for the error about an unreadable file.
+        where: locates the options `rules_file` and `rules_files`, for errors.
 
     Raises:
-        ConfigError: the file is unreadable or invalid.
+        ConfigError: a file is unreadable, or a glob matches no file.
     """
-    try:
-        with open(path, "rb") as stream:
-            data = stream.read(BYTES_MAX + 1)
-    except (OSError, ValueError) as error:
-        file, line = where(OPTION)
-        reason = error.strerror if isinstance(error, OSError) else str(error)
-        problem = f"cannot read the rules file ({reason})"
+    option = "rules_files" if settings.rules_files else "rules_file"
+    failures = {
+        pattern: "this glob matches no file"
+        for pattern in settings.rules_files
+        if not _matches(pattern)
+    }
+    files = {}
+    for path in find_files(settings):
+        try:
+            files[path] = read_file(path)
+        except OSError as error:
+            failures[path] = f"cannot read the rules file ({error.strerror})"
+    if failures:
         hint = "Check the path, and that the agent's user can read the file"
-        unreadable = ConfigProblem(file, line, OPTION, path, problem, hint, is_temporary=True)
-        raise ConfigError((unreadable,)) from error
-    return parse_rules(data, path, addresses)
+        raise ConfigError(
+            tuple(
+                ConfigProblem(*where(option), option, path, problem, hint, is_temporary=True)
+                for path, problem in failures.items()
+            )
+        )
+    return files
 
 
 def parse_rules(
     data: bytes, file: str, addresses: Sequence[str] | None
 ) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
-    """Parse the contents of a rules file, and return its rules and any warnings.
+    """Parse the contents of a single rules file; see `parse_files`."""
+    return parse_files({file: data}, addresses)
+
+
+def parse_files(
+    files: Mapping[str, bytes],
+    addresses: Sequence[str] | None,
+    settings: Settings | None = None,
+) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
+    """Parse one or more files as one set of rules, and return the rules and any warnings.
 
     Args:
-        file: the file name for error messages.
+        files: the content of each file, by the name to show in messages.
         addresses: the valid host names, or None to accept any name.
+        settings: supplies the other names that `supvisors_list` gives the hosts.
 
     Raises:
-        ConfigError: with all errors, sorted by line.
+        ConfigError: with all errors, sorted by file and line.
     """
     # Imported here, so that an agent without rules does not load the XML parser.
-    from supvisors.rules import document, reader
+    from supvisors.rules import reader, rule_set
     from supvisors.rules.resolve import resolve
 
-    parsed = document.parse(data, file)
-    diagnostics = Diagnostics(file)
-    rules = resolve(reader.read(parsed.root, addresses, diagnostics), file, diagnostics)
+    name = ", ".join(files)
+    diagnostics = Diagnostics(name)
+    combined = rule_set.combine(files, addresses, settings, diagnostics)
+    rules = resolve(reader.read(combined.root, addresses, diagnostics), name, diagnostics)
     if not diagnostics.problems:
         # The reader should find every schema violation, and has better messages. The schema is
         # authoritative, though, so report anything that the reader has missed.
-        for line, reason in parsed.schema_errors:
+        for line, reason in combined.schema_errors:
             diagnostics.add_error(line, "", reason, _SCHEMA_HINT)
     if diagnostics.problems:
-        problems = sorted(diagnostics.problems, key=lambda problem: problem.line or 0)
-        raise ConfigError(tuple(problems), tuple(diagnostics.warnings))
-    return rules, tuple(diagnostics.warnings)
+        raise ConfigError(in_file_order(diagnostics.problems), tuple(diagnostics.warnings))
+    return replace(rules, text=combined.text), tuple(diagnostics.warnings)
+
+
+def combine_files(
+    files: Mapping[str, bytes], addresses: Sequence[str] | None, settings: Settings
+) -> bytes:
+    """Return the `ClusterRules.text` that `parse_files` would, without validating the rules.
+
+    Raises:
+        ConfigError: some files are not XML.
+    """
+    from supvisors.rules import rule_set
+
+    return rule_set.combine(files, addresses, settings, Diagnostics("")).text

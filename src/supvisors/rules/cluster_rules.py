@@ -69,6 +69,7 @@ class Program:
     Attributes:
         text: the name, or the regular expression if `is_pattern` is true.
         line, path: the location of the element, for messages.
+        lines: the line of each of its settings, which can be in a model, by element name.
     """
 
     text: str
@@ -76,6 +77,7 @@ class Program:
     rule: ProcessRule
     line: int
     path: str
+    lines: Mapping[str, int] = field(default_factory=dict)
 
     def matches(self, name: str) -> bool:
         return compile_pattern(self.text).matches(name) if self.is_pattern else self.text == name
@@ -89,6 +91,7 @@ class ManagedApplication:
         name: the name, or the regular expression if `is_pattern` is true.
         default_process_rule: the rule for its processes that match none of `programs`.
         line, path: the location of the element, for messages.
+        lines: the line of each of its settings, by element name.
     """
 
     name: str
@@ -98,6 +101,7 @@ class ManagedApplication:
     line: int
     path: str
     is_pattern: bool = False
+    lines: Mapping[str, int] = field(default_factory=dict)
 
     def program_of(self, name: str) -> Program | None:
         """Return the program rule for a process name, or None. A name wins over all patterns."""
@@ -114,16 +118,19 @@ class ManagedApplication:
 
 @dataclass(frozen=True)
 class ClusterRules:
-    """All rules of one file. The default instance has no file and manages no application.
+    """All rules of a cluster. The default instance has no file and manages no application.
 
     Attributes:
+        file: the names of the files, for messages.
         applications: the `<application>` elements that have a name, by that name.
         patterns: the `<application>` elements that have a pattern, by that pattern.
+        text: one rules file that gives these rules on any host; see `rule_set.py`.
     """
 
     file: str = ""
     applications: Mapping[str, ManagedApplication] = field(default_factory=dict)
     patterns: Mapping[str, ManagedApplication] = field(default_factory=dict)
+    text: bytes = field(default=b"", repr=False, compare=False)
 
     @property
     def declared(self) -> tuple[ManagedApplication, ...]:

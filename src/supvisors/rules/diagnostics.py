@@ -8,8 +8,34 @@ from collections.abc import Iterable
 from supvisors.config import ConfigProblem
 
 
+class Line(int):
+    """A line number that also identifies its file, because rules can come from several files."""
+
+    file: str
+
+    @classmethod
+    def in_file(cls, file: str, number: int) -> Line:
+        line = cls(number)
+        line.file = file
+        return line
+
+
+def file_of(line: int, default: str) -> str:
+    """Return the file of a `Line`, or `default` for a plain number."""
+    return line.file if isinstance(line, Line) else default
+
+
+def in_file_order(problems: Iterable[ConfigProblem]) -> tuple[ConfigProblem, ...]:
+    """Return errors or warnings sorted by file and line."""
+    return tuple(sorted(problems, key=lambda problem: (problem.file, problem.line or 0)))
+
+
 class Diagnostics:
-    """The errors (`problems`) and `warnings` found in one file."""
+    """The errors (`problems`) and `warnings` found in a set of rules.
+
+    Args:
+        file: the file for messages whose line is not a `Line`.
+    """
 
     def __init__(self, file: str) -> None:
         self._file = file
@@ -18,11 +44,16 @@ class Diagnostics:
 
     def add_error(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
         """Record an error. `path` identifies the element; see `join`."""
-        self.problems.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
+        self.problems.append(self._make_problem(line, path, problem, hint, value))
 
     def add_warning(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
         """Record a warning. `path` identifies the element; see `join`."""
-        self.warnings.append(ConfigProblem(self._file, line, path, value, problem, hint, ""))
+        self.warnings.append(self._make_problem(line, path, problem, hint, value))
+
+    def _make_problem(
+        self, line: int, path: str, problem: str, hint: str, value: str
+    ) -> ConfigProblem:
+        return ConfigProblem(file_of(line, self._file), int(line), path, value, problem, hint, "")
 
 
 def join(*parts: str) -> str:

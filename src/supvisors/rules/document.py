@@ -1,4 +1,4 @@
-"""Parses XML into plain `Element` objects. This is the only module that uses the XML library.
+"""Parses XML into a tree of `Node` objects, which can be edited, and then into plain `Element`s.
 
 The parser fetches no external resources, expands no entities, and rejects document type
 declarations. Invalid input never raises anything other than `ConfigError`.
@@ -11,12 +11,16 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from importlib import resources
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from lxml import etree
 
 from supvisors.config import ConfigError, ConfigProblem
+from supvisors.rules.diagnostics import Line
 from supvisors.rules.table import BYTES_MAX
+
+#: An element or a comment of the XML library, which has no type information.
+Node: TypeAlias = Any
 
 SCHEMA: Final = "rules.xsd"
 _FIX_SYNTAX: Final = "Check this line and the lines before it"
@@ -46,26 +50,15 @@ class Element:
     children: tuple[Element, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Document:
-    """A well-formed XML document.
-
-    Attributes:
-        schema_errors: the line and message of each violation of `rules.xsd`.
-    """
-
-    root: Element
-    schema_errors: tuple[tuple[int, str], ...]
-
-
-def parse(data: bytes, file: str) -> Document:
-    """Parse a rules file, and validate it against the schema.
+def parse_root(data: bytes, file: str) -> Node:
+    """Parse a rules file, and return its `<root>` element with all comments.
 
     Args:
         file: the file name for error messages.
 
     Raises:
-        ConfigError: the data is too large, is not well-formed UTF-8 XML, or has a document type.
+        ConfigError: the data is too large, is not well-formed UTF-8 XML, or has a document type or
+            another top-level element.
     """
     rejection = _precheck(data)
     if rejection is not None:
@@ -76,8 +69,6 @@ def parse(data: bytes, file: str) -> Document:
         load_dtd=False,
         no_network=True,
         huge_tree=False,
-        remove_comments=True,
-        remove_pis=True,
     )
     try:
         root = etree.fromstring(data.removeprefix(_BYTE_ORDER_MARK), parser)
@@ -89,10 +80,24 @@ def parse(data: bytes, file: str) -> Document:
         raise _error(file, line, f"invalid XML: {problem}", _FIX_SYNTAX) from error
     docinfo = root.getroottree().docinfo
     assert docinfo.internalDTD is None, "a document type came through"
+    if root.tag != "root":
+        problem = f"<{root.tag}>: the top-level element must be <root>"
+        raise _error(file, line_of(root, file), problem, "Rename it")
+    return root
+
+
+def schema_errors(root: Node) -> tuple[tuple[int, str], ...]:
+    """Return the line and message of each violation of `rules.xsd`."""
     schema = _schema()
     schema.validate(root)
-    schema_errors = [(entry.line, str(entry.message)) for entry in schema.error_log]
-    return Document(_element(root), tuple(schema_errors))
+    return tuple((entry.line, str(entry.message)) for entry in schema.error_log)
+
+
+def serialize(root: Node) -> bytes:
+    """Return a tree as the content of a file, with the comments before and after its root."""
+    nodes = (*reversed(list(root.itersiblings(preceding=True))), root, *root.itersiblings())
+    lines = (etree.tostring(node, encoding="utf-8", xml_declaration=False) for node in nodes)
+    return b"\n".join((b'<?xml version="1.0" encoding="UTF-8"?>', *lines, b""))
 
 
 def _precheck(data: bytes) -> tuple[int | None, str, str] | None:
@@ -137,17 +142,39 @@ def _schema() -> Any:
     return etree.XMLSchema(etree.fromstring(text))
 
 
-def _element(node: Any) -> Element:
-    children = [child for child in node if isinstance(child.tag, str)]
-    texts = [node.text, *(child.tail for child in node)]
+def element_of(node: Node, file: str) -> Element:
+    """Return an immutable copy of an element and its descendants, without comments."""
     return Element(
         str(node.tag),
-        int(node.sourceline or 1),
+        line_of(node, file),
         {
             str(name): str(value)
             for name, value in node.attrib.items()
             if not _SCHEMA_HINTS.fullmatch(str(name))
         },
-        "".join(text or "" for text in texts).strip(" \t\r\n"),
-        tuple(_element(child) for child in children),
+        text_of(node),
+        tuple(element_of(child, file) for child in node if isinstance(child.tag, str)),
     )
+
+
+def line_of(node: Node, file: str) -> Line:
+    """Return the line of an element's start tag."""
+    return Line.in_file(file, node.sourceline or 1)
+
+
+def text_of(node: Node) -> str:
+    """Return an element's own text, without comments and surrounding white space."""
+    texts = [node.text, *(child.tail for child in node)]
+    return "".join(text or "" for text in texts).strip(" \t\r\n")
+
+
+def entries_of(node: Node) -> list[str]:
+    """Return the non-empty entries of an element whose text is a comma-separated list."""
+    return list(filter(None, (entry.strip(" \t\r\n") for entry in text_of(node).split(","))))
+
+
+def set_text(node: Node, text: str) -> None:
+    """Replace an element's own text, and keep the comments in it."""
+    node.text = text
+    for child in node:
+        child.tail = None

@@ -6,9 +6,12 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from supvisors.config import ConfigProblem
+from supvisors.formula import parse_formula
 from supvisors.model import process_index
+from supvisors.patterns import compile_pattern
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
-from supvisors.rules.diagnostics import Diagnostics, join, name_hint
+from supvisors.rules.dependencies import locate_entry
+from supvisors.rules.diagnostics import Diagnostics, in_file_order, join, name_hint
 
 _ELSEWHERE: Final = ". Ignore this if it exists only on other hosts"
 
@@ -35,7 +38,50 @@ def lint_rules(
         names = list(dict.fromkeys(name for group in groups for name in processes[group]))
         _check_programs(managed, names, address_count, diagnostics)
         _check_start_sequences(managed, names, diagnostics)
-    return tuple(sorted(diagnostics.warnings, key=lambda problem: problem.line or 0))
+        _check_requires(managed, names, processes, diagnostics)
+        _check_formula(managed, names, diagnostics)
+    return in_file_order(diagnostics.warnings)
+
+
+def _check_requires(
+    managed: ManagedApplication,
+    names: Sequence[str],
+    processes: Mapping[str, Sequence[str]],
+    diagnostics: Diagnostics,
+) -> None:
+    """Warn about the `requires` entries that this host does not have."""
+    entries = {
+        (*locate_entry(managed, program, entry), entry): None
+        for program in (None, *managed.programs)
+        for entry in (program or managed).rule.requires
+    }
+    for line, path, entry in entries:
+        group, _, name = entry.partition(":")
+        known = processes.get(group) if group else names
+        if known is None:
+            hint = name_hint(group, processes, "groups")
+        elif name and name not in known:
+            hint = name_hint(name, known, "processes")
+        else:
+            continue
+        problem = f"this host does not have {entry}, and starts wait until some host runs it"
+        diagnostics.add_warning(line, path, problem, hint + _ELSEWHERE, entry)
+
+
+def _check_formula(
+    managed: ManagedApplication, names: Sequence[str], diagnostics: Diagnostics
+) -> None:
+    """Warn about the operands of `operational_status` that match no process."""
+    formula = managed.rule.operational_status
+    for operand in parse_formula(formula).operands if formula else ():
+        if operand not in names and not any(map(compile_pattern(operand).matches_whole, names)):
+            diagnostics.add_warning(
+                managed.lines["operational_status"],
+                join(managed.path, "operational_status"),
+                f"no process of this application on this host matches '{operand}', so it is false",
+                name_hint(operand, names, "processes") + _ELSEWHERE,
+                formula,
+            )
 
 
 def _check_programs(

@@ -14,7 +14,7 @@ from supvisors.model import SELECTORS, Addresses, CheckKind
 from supvisors.rules.addresses import cycles, expand, is_name, normalize
 from supvisors.rules.checks import CHECK_ELEMENTS, read_check
 from supvisors.rules.cluster_rules import OWN_GROUPS
-from supvisors.rules.diagnostics import Diagnostics, join, name_hint
+from supvisors.rules.diagnostics import Diagnostics, file_of, join, name_hint
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
     ADDRESS_LIST,
@@ -58,24 +58,19 @@ class Declaration:
 
 @dataclass(frozen=True, slots=True)
 class Declarations:
-    """All declarations of one file."""
+    """All declarations of one set of rules."""
 
     applications: tuple[Declaration, ...]
     models: Mapping[str, Declaration]
 
 
 def read(root: Element, addresses: Sequence[str] | None, diagnostics: Diagnostics) -> Declarations:
-    """Return the declarations of a file.
+    """Return the declarations in a `<root>` element.
 
     Args:
         addresses: the valid host names, or None to accept any name.
         diagnostics: receives the errors.
     """
-    if root.tag != "root":
-        diagnostics.add_error(
-            root.line, f"<{root.tag}>", "the top-level element must be <root>", "Rename it"
-        )
-        return Declarations((), {})
     return _Reader(addresses or (), addresses is not None, diagnostics).read(root)
 
 
@@ -279,6 +274,8 @@ class _Reader:
 
     def _reject_duplicate(self, line: int, path: str, first: int | None = None) -> None:
         where = f" (first on line {first})" if first else ""
+        if first and file_of(first, "") != file_of(line, ""):
+            where = f" (first in {file_of(first, '')}, line {first})"
         self.diagnostics.add_error(
             line, path, f"this is defined twice{where}", "Remove one of them"
         )

@@ -12,6 +12,7 @@ from typing import Any
 
 from supvisors.model import ALL_ADDRESSES, ApplicationRule, Distribution, ProcessRule
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
+from supvisors.rules.dependencies import check_dependencies
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
 
@@ -24,11 +25,13 @@ def resolve(declarations: Declarations, file: str, diagnostics: Diagnostics) -> 
     """Return the rules for a file's declarations, adding errors and warnings to `diagnostics`."""
     _check_references(declarations, diagnostics)
     managed = [_application(each, declarations, diagnostics) for each in declarations.applications]
-    return ClusterRules(
+    rules = ClusterRules(
         file,
         {each.name: each for each in managed if not each.is_pattern},
         {each.name: each for each in managed if each.is_pattern},
     )
+    check_dependencies(rules, diagnostics)
+    return rules
 
 
 def _application(
@@ -51,9 +54,20 @@ def _application(
             ),
             program.line,
             program.path,
+            _merged_lines(program, declarations),
         )
         for program in declaration.programs
     )
+    for program in programs:
+        if not program.rule.single and rule.distribution is not Distribution.ALL_INSTANCES:
+            diagnostics.add_error(
+                program.lines["instances"],
+                join(program.path, "instances"),
+                "a copy on each host is not possible, because the distribution of the application "
+                f"is {rule.distribution}",
+                "Remove <instances> or <distribution>, or move the program to another application",
+                "each",
+            )
     return ManagedApplication(
         declaration.name,
         rule,
@@ -62,6 +76,7 @@ def _application(
         declaration.line,
         declaration.path,
         declaration.is_pattern,
+        declaration.lines,
     )
 
 
@@ -117,6 +132,12 @@ def _merged(declaration: Declaration, declarations: Declarations) -> dict[str, A
     """Return a program's values, merged with those of the models that it references."""
     chain = [declaration, *_referenced_models(declaration, declarations)]
     return {name: value for each in reversed(chain) for name, value in each.values.items()}
+
+
+def _merged_lines(declaration: Declaration, declarations: Declarations) -> dict[str, int]:
+    """Return the lines of the values that `_merged` returns."""
+    chain = [declaration, *_referenced_models(declaration, declarations)]
+    return {name: each.lines[name] for each in reversed(chain) for name in each.values}
 
 
 def _referenced_models(

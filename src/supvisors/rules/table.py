@@ -6,7 +6,7 @@ The parsers must accept exactly the values that `rules.xsd` accepts.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
@@ -92,8 +92,9 @@ def integer(low: int, high: int, example: int) -> ElementKind:
     return ElementKind(read, f"a whole number from {low} to {high}", str(example))
 
 
-def _one_of(words: dict[str, Any], example: str) -> ElementKind:
+def _one_of(words: dict[str, Any], example: str, synonyms: Mapping[str, str] = {}) -> ElementKind:
     def read(text: str) -> Any:
+        text = synonyms.get(text, text)
         if text not in words:
             raise ValueError("not an allowed value")
         return words[text]
@@ -158,10 +159,12 @@ def _read_formula(text: str) -> str:
     return re.sub(r"[ \t\r\n]+", " ", text)
 
 
-_SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
+SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
 _PERCENT = integer(0, PERCENT_MAX, 25)
 _SELF_FENCE = integer(0, SELF_FENCE_MAX_S, 30)
-_BOOLEAN = _one_of({"true": True, "false": False}, "true")
+#: The other spellings of a boolean, which classic Supvisors accepts.
+BOOLEAN_DIGITS: Final = {"1": "true", "0": "false"}
+_BOOLEAN = _one_of({"true": True, "false": False}, "true", BOOLEAN_DIGITS)
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
 _ADDRESSES = ElementKind(
@@ -175,6 +178,11 @@ _STARTING = _member_of(StartingStrategy, StartingStrategy.LESS_LOADED)
 _STARTING_FAILURE = _member_of(StartingFailureStrategy, StartingFailureStrategy.STOP)
 _RUNNING_FAILURE = _member_of(RunningFailureStrategy, RunningFailureStrategy.RESTART_PROCESS)
 _DISTRIBUTION = _member_of(Distribution, Distribution.SINGLE_INSTANCE)
+DISTRIBUTED = _one_of(
+    {"true": Distribution.ALL_INSTANCES, "false": Distribution.SINGLE_INSTANCE},
+    "false",
+    BOOLEAN_DIGITS,
+)
 _SIZE = ElementKind(_read_size, "a whole number directly followed by MB or GB", "512MB")
 _REQUIRES = ElementKind(
     _read_requires,
@@ -191,24 +199,27 @@ _FORMULA = ElementKind(
 # --- The table -----------------------------------------------------------------------------
 
 APPLICATION_ELEMENTS: Final = (
-    ElementRow("start_sequence", _SEQUENCE),
-    ElementRow("stop_sequence", _SEQUENCE),
+    ElementRow("start_sequence", SEQUENCE),
+    ElementRow("stop_sequence", SEQUENCE),
     ElementRow("starting_strategy", _STARTING),
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
     ElementRow("self_fence", _SELF_FENCE),
     ElementRow("addresses", _ADDRESSES),
+    ElementRow("identifiers", _ADDRESSES, "addresses"),
     ElementRow("distribution", _DISTRIBUTION),
+    ElementRow("distributed", DISTRIBUTED, "distribution"),
     ElementRow("operational_status", _FORMULA),
     ElementRow("requires", _REQUIRES),
 )
 #: The children of `<program>` and of `<model>`, apart from those in `checks.CHECK_ELEMENTS`.
 PROGRAM_ELEMENTS: Final = (
     ElementRow("addresses", _ADDRESSES),
+    ElementRow("identifiers", _ADDRESSES, "addresses"),
     ElementRow("instances", _INSTANCES),
     ElementRow("required", _BOOLEAN),
-    ElementRow("start_sequence", _SEQUENCE),
-    ElementRow("stop_sequence", _SEQUENCE),
+    ElementRow("start_sequence", SEQUENCE),
+    ElementRow("stop_sequence", SEQUENCE),
     ElementRow("wait_exit", _BOOLEAN),
     ElementRow("expected_loading", _PERCENT),
     ElementRow("loading", _PERCENT, "expected_loading"),

@@ -34,7 +34,7 @@ from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
-from supvisors.rules import parse_rules
+from supvisors.rules import find_files, parse_rules
 from supvisors.storage.record_file import ROSTER
 from supvisors.system.host_facts import host_facts, reachable_address
 
@@ -283,7 +283,8 @@ def _interruptible() -> Iterator[None]:
 def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example: bool) -> None:
     settings = target.settings
     print()
-    rules = examine_rules(settings.rules_file, None).rules if settings.rules_file else None
+    files = find_files(settings)
+    rules = examine_rules(files[0], None, *files[1:]).rules if files else None
     unmanaged = [g for g in setup.reading.processes if rules is None or not rules.is_managed(g)]
     if unmanaged:
         names = ", ".join(unmanaged[:_NAMES_SHOWN_MAX])

@@ -38,10 +38,11 @@ from supvisors.cli.remote import activate, server
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import server_of
-from supvisors.config import AddressEntry, locate_in_files
+from supvisors.config import AddressEntry, ConfigError, locate_in_files
 from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.plugin.config_hook import FACTORY
+from supvisors.rules import find_files, parse_files
 from supvisors.storage import table_file
 from supvisors.storage.record_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile
 from supvisors.system.atomic_file import make_directory
@@ -84,7 +85,7 @@ def join_cluster(
         target.settings.event_port, AddressEntry(own.name, own.host, own.port)
     )
     _warn_of_other_rules(target, welcome, invitation.director)
-    _warn_of_autostart(setup, target.settings.rules_file or setup.rules_file)
+    _warn_of_autostart(setup, find_files(target.settings) or [setup.rules_file])
     if reload:
         _reload(setup.file, pid, {own.name, invitation.director})
     elif not example and activate.is_agent_running(setup.file):
@@ -219,8 +220,8 @@ def _save_cluster_state(target: KeyTarget, welcome: Welcome) -> None:
 
 
 def _rules_change(setup: HostSetup, target: KeyTarget, rules: bytes | None) -> FileChange | None:
-    """Return the file edit that saves the cluster's rules; None if `rules_file` is already set."""
-    if rules is None or target.settings.rules_file is not None:
+    """Return the file edit that saves the cluster's rules; None if this host has rules files."""
+    if rules is None or target.settings.has_rules_files:
         return None
     return FileChange(setup.rules_file, content_of(setup.rules_file), rules)
 
@@ -248,16 +249,29 @@ def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:
 
 
 def _warn_of_other_rules(target: KeyTarget, welcome: Welcome, director: str) -> None:
-    file = target.settings.rules_file
-    if file is not None and welcome.rules is not None and content_of(file) != welcome.rules:
+    paths = find_files(target.settings)
+    if not paths or welcome.rules is None:
+        return
+    own = _digest({path: content_of(path) or b"" for path in paths}, welcome, target)
+    if own is None or own != _digest({director: welcome.rules}, welcome, target):
+        file = ", ".join(paths)
         print_notice(
             f"this host keeps its own rules file {file}, which differs from the one on {director}. "
             "Hint: all hosts need the same rules, so copy that file here"
         )
 
 
-def _warn_of_autostart(setup: HostSetup, rules_file: str) -> None:
-    rules = examine_rules(rules_file, None).rules
+def _digest(files: dict[str, bytes], welcome: Welcome, target: KeyTarget) -> str | None:
+    """Return the digest of rules files in the joined cluster, or None if they are invalid."""
+    names = None if target.settings.rule_names is None else [each.name for each in welcome.roster]
+    try:
+        return parse_files(files, names, target.settings)[0].digest
+    except ConfigError:
+        return None
+
+
+def _warn_of_autostart(setup: HostSetup, files: list[str]) -> None:
+    rules = examine_rules(files[0], None, *files[1:]).rules
     for section, group in setup.reading.autostarted:
         if rules is not None and rules.is_managed(group):
             print_notice(

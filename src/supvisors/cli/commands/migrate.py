@@ -30,6 +30,8 @@ from supvisors.config import (
 from supvisors.config.addresslist import find_local
 from supvisors.config.classic import Translation
 from supvisors.config.problem import PLUGIN_SECTION, SECTION
+from supvisors.rules import read_file
+from supvisors.rules.migrate import migrate_rules
 from supvisors.system.host_facts import host_facts
 
 DIFFERENCES: Final = (
@@ -46,6 +48,19 @@ def migrate(
         str | None,
         typer.Argument(metavar="CONF", show_default=False, help="The supervisord.conf to convert."),
     ] = None,
+    rules: Annotated[
+        str | None,
+        typer.Option(
+            "--rules", metavar="FILE", show_default=False, help="Convert this rules file instead."
+        ),
+    ] = None,
+    is_lowest_first: Annotated[
+        bool,
+        typer.Option(
+            "--lowest-first",
+            help="The rules are for release 0.8 or older: reverse their stop sequences.",
+        ),
+    ] = False,
     conf: ConfOption = None,
     as_json: JsonOption = False,
 ) -> int:
@@ -57,16 +72,57 @@ def migrate(
 
     Run it on the host that uses CONF, in the directory from which supervisord is started. The exit
     status is 1 if an option has an error, because the section is then incomplete.
+
+    With --rules, it prints that file in the current spelling, with its comments. If the file has a
+    <pattern> element, its stop sequences are reversed. Also give CONF to replace host:port entries
+    with host names, and to mark the other unknown identifiers as labels.
     """
     if file is not None and conf is not None:
         raise typer.BadParameter("give the file either as CONF or with -c CONF, not both")
+    if rules is not None:
+        return _migrate_rules(rules, file or conf, is_lowest_first=is_lowest_first, as_json=as_json)
+    if is_lowest_first:
+        raise typer.BadParameter("--lowest-first applies only to --rules FILE")
     return _migrate_conf(conf_file.find(file if file is not None else conf), as_json=as_json)
 
 
-def _migrate_conf(file: str, *, as_json: bool) -> int:
+def _migrate_rules(file: str, conf: str | None, *, is_lowest_first: bool, as_json: bool) -> int:
+    try:
+        settings = configured_settings(_read_conf(conf_file.find(conf)))[0] if conf else None
+        result = migrate_rules(read_file(file), file, settings, is_lowest_first=is_lowest_first)
+    except OSError as error:
+        problem = f"cannot read {file} ({error.strerror})"
+        raise CommandError(problem, "give the path of a rules file") from error
+    except ConfigError as error:
+        raise CommandError(str(error)) from error
+    notes = [f"warning: {warning}" for warning in result.warnings]
+    if result.is_reversed:
+        notes.append("The stop sequences were negated, because the highest now stops first.")
+    if result.has_unchecked_hosts:
+        notes.append(
+            "<addresses> accepts only known names. Write each stereotype as @NAME, or run this "
+            "command with the path of supervisord.conf, which does that for you."
+        )
+    if as_json:
+        body = {"rules": result.text.decode(), "reversed": result.is_reversed, "notes": notes}
+        print(json.dumps({"ok": True, **body}, indent=2))
+    else:
+        # The file must be UTF-8, whatever the encoding of the terminal.
+        sys.stdout.buffer.write(result.text)
+        for note in notes:
+            print(note, file=sys.stderr)
+    return SUCCESS
+
+
+def _read_conf(file: str) -> ParsedConf:
     reading = supervisor_conf.read(file)
     if reading.parser is None:
         raise CommandError(str(as_problems(reading.errors[0], reading)[0]))
+    return reading
+
+
+def _migrate_conf(file: str, *, as_json: bool) -> int:
+    reading = _read_conf(file)
     try:
         settings: Settings | None = configured_settings(reading)[0]
     except ConfigError:

@@ -14,8 +14,7 @@ from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.config import ConfigError
-from supvisors.rules import parse_rules
-from supvisors.rules.table import BYTES_MAX
+from supvisors.rules import parse_files, read_file
 from supvisors.shared.plain_text import in_xml, printable
 
 _OUTCOMES: Final = {
@@ -26,8 +25,13 @@ _OUTCOMES: Final = {
 
 
 def apply_rules(
-    file: Annotated[
-        str, typer.Argument(metavar="FILE", show_default=False, help="The rules file to install.")
+    files: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="FILE...",
+            show_default=False,
+            help="The rules file to install, or several that form one set.",
+        ),
     ],
     dry_run: DryRunOption = False,
     yes: YesOption = False,
@@ -40,8 +44,9 @@ def apply_rules(
     confirmation. The cluster then stores the rules, and uses them instead of each host's
     rules_file. Hosts that join or return later get them too. Running programs keep running.
     """
-    text = _read(file)
-    name = os.path.abspath(file)
+    paths = sorted(set(map(os.path.abspath, files)))
+    text = _read(sorted(set(files), key=os.path.abspath))
+    name = paths[0] if len(paths) == 1 else f"the combination of {', '.join(paths)}"
     supervisord = server.find_server(conf)
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
@@ -56,15 +61,13 @@ def apply_rules(
     print_result("apply_rules", result, _outcome(result), as_json)
 
 
-def _read(file: str) -> str:
-    """Return the text of a rules file, after the checks that need no cluster."""
+def _read(files: list[str]) -> str:
+    """Return the rules files as one text, after the checks that need no cluster."""
     try:
-        with open(file, "rb") as stream:
-            data = stream.read(BYTES_MAX + 1)
-        parse_rules(data, file, None)
+        data = parse_files({file: read_file(file) for file in files}, None)[0].text
     except OSError as error:
         raise CommandError(
-            f"cannot read {file} ({error.strerror})", "give the path of a rules file"
+            f"cannot read {error.filename} ({error.strerror})", "give the path of a rules file"
         ) from error
     except ConfigError as error:
         problem = f"the rules were not changed, because they are invalid: {error}"

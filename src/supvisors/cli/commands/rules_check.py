@@ -20,8 +20,13 @@ from supvisors.client.errors import CommandError
 
 
 def check_rules(
-    file: Annotated[
-        str, typer.Argument(metavar="FILE", show_default=False, help="The rules file to check.")
+    files: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="FILE...",
+            show_default=False,
+            help="The rules file to check, or several that form one set.",
+        ),
     ],
     as_json: Annotated[
         bool, typer.Option("--json", help="Print the result as a JSON object.")
@@ -36,12 +41,16 @@ def check_rules(
 
     The exit status is 1 if there are errors, and 0 otherwise.
     """
-    if not Path(file).is_file():
-        raise CommandError(
-            f"{file} does not exist or is not a file", "give the path of a rules file"
-        )
+    for path in files:
+        if not Path(path).is_file():
+            raise CommandError(
+                f"{path} does not exist or is not a file", "give the path of a rules file"
+            )
+    first, *more = sorted(set(files))
+    file = ", ".join((first, *more))
     conf_path = conf_file.find(conf) if conf is not None else conf_file.find_default()
-    found = examine_rules(file, supervisor_conf.read(conf_path) if conf_path is not None else None)
+    reading = supervisor_conf.read(conf_path) if conf_path is not None else None
+    found = examine_rules(first, reading, *more)
     findings = [Finding(Severity.ERROR, problem) for problem in found.faults]
     findings += [Finding(Severity.WARNING, problem) for problem in found.warnings]
     digest = found.rules.digest if found.rules is not None else None

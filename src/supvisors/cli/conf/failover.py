@@ -26,6 +26,7 @@ from supvisors.model import (
 from supvisors.plugin.config_hook import SECTION
 from supvisors.rules import ClusterRules
 from supvisors.rules.cluster_rules import ManagedApplication
+from supvisors.rules.diagnostics import file_of
 from supvisors.rules.table import PERCENT_MAX
 
 _NAMES_SHOWN_MAX: Final = 10
@@ -208,7 +209,9 @@ class _Application:
         for cause, names in by_cause.items():
             namespecs = tuple(f"{self.name}:{name}" for name in names)
             line = (self._programs[names[0]] or self._managed).line
-            note = ConfigProblem(file, line, "", "", cause.describe(namespecs), cause.fix, "")
+            note = ConfigProblem(
+                file_of(line, file), line, "", "", cause.describe(namespecs), cause.fix, ""
+            )
             yield FailoverGap(namespecs, cause.reason, note)
 
     def _causes(self, name: str, capacity: _Capacity) -> Iterator[_Cause]:

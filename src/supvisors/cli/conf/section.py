@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
@@ -18,7 +18,7 @@ from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
 from supvisors.model import Topology
 from supvisors.plugin.config_hook import SECTION, user_problem
-from supvisors.rules import ClusterRules, lint_rules, load_rules
+from supvisors.rules import ClusterRules, lint_rules, parse_files, read_configured_files, read_file
 from supvisors.rules.diagnostics import Diagnostics, join
 from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
@@ -96,10 +96,14 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
         *directory_check.check_logfile(usable, where),
     )
     rules_findings = RulesFindings(None, (), ())
-    if usable.rules_file is not None:
-        rules_findings = _check_rules_file(
-            usable.rules_file, reading, _host_names(reading, usable, invalid), settings
-        )
+    if usable.has_rules_files:
+        try:
+            files = read_configured_files(usable, where)
+        except ConfigError as error:
+            rules_findings = RulesFindings(None, error.problems, ())
+        else:
+            names = _host_names(reading, usable, invalid)
+            rules_findings = _check_rules_files(files, reading, names, settings, usable)
     # A supervisord that runs as root raises the hard limit of open files to `minfds`.
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
@@ -128,15 +132,23 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
     )
 
 
-def examine_rules(file: str, reading: ParsedConf | None) -> RulesFindings:
-    """Check a rules file.
+def examine_rules(file: str, reading: ParsedConf | None, *more: str) -> RulesFindings:
+    """Check a rules file, or with `more` a set of files.
 
     Args:
         reading: the configuration whose hosts and programs the rules must match, or None to check
             only the file itself.
     """
+    files = {}
+    for path in (file, *more):
+        try:
+            files[path] = read_file(path)
+        except OSError as error:
+            problem = f"cannot read the rules file ({error.strerror})"
+            hint = "Check the path and the permissions"
+            return RulesFindings(None, (ConfigProblem(path, None, "", "", problem, hint, ""),), ())
     if reading is None or reading.parser is None:
-        return _check_rules_file(file, None, None)
+        return _check_rules_files(files, None, None)
     invalid: set[str] = set()
     settings: Settings | None = None
     try:
@@ -145,7 +157,7 @@ def examine_rules(file: str, reading: ParsedConf | None) -> RulesFindings:
     except ConfigError as error:
         usable, invalid = _settings_without_invalid_options(reading, error)
     names = _host_names(reading, usable, invalid) if usable is not None else None
-    return _check_rules_file(file, reading, names, settings)
+    return _check_rules_files(files, reading, names, settings, usable)
 
 
 def _host_names(reading: ParsedConf, usable: Settings, invalid: Set[str]) -> list[str] | None:
@@ -253,21 +265,22 @@ def _missing_log_directory(reading: ParsedConf, settings: Settings) -> Iterator[
         yield problem_at(reading, SECTION, "logfile", problem, hint, settings.logfile)
 
 
-def _check_rules_file(
-    file: str,
+def _check_rules_files(
+    files: Mapping[str, bytes],
     reading: ParsedConf | None,
     names: Sequence[str] | None,
     settings: Settings | None = None,
+    usable: Settings | None = None,
 ) -> RulesFindings:
-    """Load and check a rules file.
+    """Parse and check the contents of rules files.
 
     Args:
         names: the host names, or None if they are unknown.
         settings: None if they are unknown or invalid.
+        usable: the settings with defaults for the invalid options.
     """
-    where = locate_in_files(*(reading.files if reading is not None else ()))
     try:
-        rules, warnings = load_rules(file, names, where)
+        rules, warnings = parse_files(files, names, usable)
     except ConfigError as error:
         return RulesFindings(None, error.problems, error.warnings)
     if reading is None:
