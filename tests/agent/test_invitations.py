@@ -38,6 +38,7 @@ from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import RosterEntry
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
+from supvisors.rules import parse_rules
 from tests.cli.harness import SERVER, write
 from tests.journal.harness import RecordingLog
 from tests.ports import HOST, internal_port
