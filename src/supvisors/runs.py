@@ -125,6 +125,8 @@ class Run:
         has_passed: the current process has passed its readiness check.
         health_restarts: how often this host has stopped the program for being UNHEALTHY. The count
             continues from the program's previous run.
+        awaits_readiness: it has been RUNNING, but none of its processes has passed the readiness
+            check yet, so its start is not complete. It keeps its value when the run ends.
     """
 
     incarnation: str
@@ -143,6 +145,7 @@ class Run:
     execution: int = 0
     has_passed: bool = False
     health_restarts: int = 0
+    awaits_readiness: bool = False
 
     @property
     def execution_id(self) -> ExecutionId:

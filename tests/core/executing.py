@@ -24,14 +24,22 @@ class ExecutingCluster(LinkedCluster):
         nodes = self.nodes.items()
         return [name for name, node in nodes if node.is_up and node.tap.runs.is_active(namespec)]
 
-    def report_states(self, namespec: str, host: str, *states: S, expected: bool = True) -> None:
+    def report_states(
+        self, namespec: str, host: str, *states: S, expected: bool = True, again: bool = False
+    ) -> None:
         """Let a process change by itself, or through `supervisorctl`."""
         group, _, name = namespec.partition(":")
         tap = self.nodes[host].tap
         for state in states:
             wall_ns = tap.wall_ns() + tap.seq
             change = tap.change(
-                group, name, state, wall_ns=wall_ns, expected=expected, cause=BY_COMMAND
+                group,
+                name,
+                state,
+                wall_ns=wall_ns,
+                expected=expected,
+                cause=BY_COMMAND,
+                again=again,
             )
             self.handle_input(host, change)
 

@@ -60,6 +60,71 @@ def load(mutant: Mutant) -> Reconcile:
 
 
 MUTANTS = (
+    Mutant("observe", "readiness_start_sequence", "awaits_readiness=run.awaits_readiness,", ""),
+    Mutant(
+        "observe",
+        "readiness_start_sequence",
+        "return run.awaits_readiness or not run.has_started",
+        "return not run.has_started",
+    ),
+    Mutant("observe", "readiness_late", "was_late=True", "was_late=False"),
+    Mutant(
+        "observe",
+        "readiness_restart_within_run",
+        " and _is_unproven(run) and _is_unproven(record)",
+        "",
+    ),
+    Mutant("status", "readiness_never_concluded", " and not run.awaits_readiness", ""),
+    Mutant(
+        "status", "readiness_never_concluded", "deadline_s += slot.rule.readiness.within_s", "pass"
+    ),
+    Mutant(
+        "status",
+        "readiness_never_concluded",
+        "if run.awaits_readiness and is_reported",
+        "if False and is_reported",
+    ),
+    Mutant(
+        "status", "readiness_drain_late", "if status.reason is not Reason.NOT_READY:", "if True:"
+    ),
+    Mutant(
+        "status",
+        "readiness_late",
+        "replacement if replacement.state is State.OUTDATED else status",
+        "replacement",
+    ),
+    Mutant("status", "readiness_rolling_restart_crash", "and is_restarted_alone", "and False"),
+    Mutant("status", "requires_drain", "(unmet := slot.first_unmet) is not None", "False"),
+    Mutant("rounds", "readiness_late_stop", "Reason.NOT_READY, ", ""),
+    Mutant(
+        "rounds",
+        "readiness_late_stop_then_start",
+        "if is_over and run.is_active",
+        "if False and run.is_active",
+    ),
+    Mutant(
+        "rounds",
+        "readiness_crash_stop_application",
+        "(stops and run.awaits",
+        "(False and run.awaits",
+    ),
+    Mutant("reconcile", "readiness_rolling_restart_late", "if run.was_late and", "if False and"),
+    Mutant(
+        "reconcile",
+        "readiness_rolling_restart_repeated",
+        "not _is_outdated_and_late(outcomes[each])",
+        "0",
+    ),
+    Mutant("reconcile", "readiness_drain_late", " or _is_outdated_and_late(outcome)", ""),
+    Mutant("reconcile", "requires_waits", " or _awaiting_requirement(outcome)", ""),
+    Mutant("reconcile", "requires_blocked", "if unmet.is_expected else State.BLOCKED", ""),
+    Mutant(
+        "reconcile",
+        "requires_rolling_restart",
+        "and outcome.status.reason is not Reason.REQUIREMENT",
+        "",
+    ),
+    Mutant("reconcile", "requires_cancels_pending_start", "and not slot.unmet", ""),
     Mutant(
         "observe", "self_fence_host_lost", "if record.self_fence_s and host", "if False and host"
     ),
@@ -322,7 +387,7 @@ MUTANTS = (
         "    if restart is not None and not restart.at_a_time:",
         "    if restart is not None:",
     ),
-    Mutant("status", "unmanaged_restart", "    if not slot.is_ready(run):", "    if False:"),
+    Mutant("status", "unmanaged_restart", "    if slot.is_ready(run):", "    if True:"),
     Mutant("status", "drain_nothing_fits", "if host is None or (cause", "if (cause"),
     Mutant(
         "status",
@@ -333,8 +398,8 @@ MUTANTS = (
     Mutant(
         "status",
         "start_overdue_init_job",
-        "if slot.rule.wait_exit or (is_reported",
-        "if (is_reported",
+        "if slot.rule.wait_exit or is_concluded",
+        "if is_concluded",
     ),
     Mutant(
         "status",
@@ -589,8 +654,8 @@ MUTANTS = (
     Mutant(
         "rounds",
         "host_lost_stop_application",
-        "is RunningFailureStrategy.STOP_APPLICATION",
-        "is None",
+        "is RunningFailureStrategy.STOP_APPLICATION\n        )",
+        "is None)",
     ),
     Mutant("rounds", "start_failure_stop_by_name", "and run.cause.kind in APPLICATION_STARTS", ""),
     Mutant("rounds", "start_failure_stop_optional", "and rule.required", ""),
@@ -797,7 +862,7 @@ MUTANTS = (
         "cluster.ending is not None and application.earlier_application",
         "False",
     ),
-    Mutant("reconcile", "stop_overdue", " and outcome.slot.rule.stop_rank == highest", ""),
+    Mutant("reconcile", "stop_overdue", " and outcome.slot.stop_order == highest", ""),
     Mutant("reconcile", "rolling_restart_two_at_a_time", "max(1, cause.at_a_time)", "1"),
     Mutant("reconcile", "rolling_restart_repeated", "in_progress += 1", "pass"),
     Mutant(

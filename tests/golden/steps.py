@@ -3,6 +3,8 @@
 In each step a host advances every run by one phase: a start command makes it STARTING, then it is
 RUNNING, and then an init job completes. When nothing else changes, the clock jumps to the next
 deadline. The fields `earlier_application` and `moving_application` keep their values.
+
+A readiness check passes one step after RUNNING, unless the input gives a `health_reason`.
 """
 
 from __future__ import annotations
@@ -21,9 +23,10 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.reconcile import reconcile
+from supvisors.core.reconciler.requires import resolve
 from supvisors.core.records import Assignment, Cause, RunRecord
 from supvisors.dump import Dump
-from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
+from supvisors.runs import ACTIVE_PHASES, HealthState, Origin, Phase, ProgramReport, Run
 
 STEPS_MAX = 60
 
@@ -34,6 +37,7 @@ Reconcile = Callable[[Cluster, Application], Result]
 def step(dump: Dump, function: Reconcile = reconcile) -> tuple[list[Result], Dump]:
     """Return the results for a dump, and the dump after the hosts have reacted to them."""
     cluster = dump.cluster
+    dump = replace(dump, applications=tuple(resolve(cluster, dump.applications, function)))
     results = [function(cluster, application) for application in dump.applications]
     applications = tuple(
         replace(
@@ -89,7 +93,9 @@ def _apply_outcome(cluster: Cluster, outcome: Outcome) -> Slot:
                 self_fence_s=record.self_fence_s,
             )
         elif command.action == "stop" and run and run.run_id == record.run_id and run.is_alive:
-            run = replace(run, phase=Phase.STOPPED_BY_COMMAND, is_alive=False)
+            run = replace(
+                run, phase=Phase.STOPPED_BY_COMMAND, is_alive=False, health=HealthState.NONE
+            )
         highest_run_id = max(report.highest_run_id, record.run_id)
         reports[record.address] = ProgramReport(slot.namespec, highest_run_id, run)
     return replace(slot, reports=reports)
@@ -98,7 +104,12 @@ def _apply_outcome(cluster: Cluster, outcome: Outcome) -> Slot:
 def _advance(slot: Slot, run: Run) -> Run:
     """Return the next phase of a run. One that is ending in the input never finishes."""
     if run.phase is Phase.STARTING:
-        return replace(run, phase=Phase.RUNNING, has_started=True)
+        run = replace(run, phase=Phase.RUNNING, has_started=True)
+        if slot.rule.readiness is not None:
+            run = replace(run, health=HealthState.WAITING, awaits_readiness=True)
+        return run
+    if run.health is HealthState.WAITING and not run.health_reason:
+        return replace(run, health=HealthState.READY, awaits_readiness=False)
     if run.phase in ACTIVE_PHASES and slot.rule.wait_exit:
         return replace(run, phase=Phase.COMPLETED, is_alive=False)
     return run

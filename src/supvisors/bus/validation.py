@@ -357,6 +357,8 @@ def check_snapshot(peer_list: PeerSnapshot) -> None:
     check_range(peer_list.timestamp)
     if peer_list.rules is not None:
         _check_table_record(peer_list.rules)
+    for namespec in peer_list.unmet_requires:
+        _check_namespec(namespec)
     for location in peer_list.locations:
         check_names("the program or host of a location", location.namespec, location.address)
         check_range(location.stopped_at)

@@ -481,6 +481,16 @@ class Core:
         """Return the explanation of a process's state, or None if no host has that namespec."""
         return self._orchestrator.views.why(named)
 
+    def has_unmet_requires(self, namespec: str) -> bool:
+        """Return whether a local program's `requires` is unmet, so that no liveness failure counts.
+
+        A member has the master's last answer, and only for the programs that have a liveness check
+        or a memory limit.
+        """
+        if self._member is not None:
+            return namespec in self._member.unmet_requires
+        return self._orchestrator.reconciler.requirements.is_unmet(namespec)
+
     def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
         """Return the cluster and the applications that the master would pass to `reconcile()`.
 

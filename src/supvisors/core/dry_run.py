@@ -5,7 +5,7 @@ Every start and stop succeeds, and all take equally long.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -24,22 +24,28 @@ from supvisors.core.reconciler.model import (
     Reason,
     Slot,
     Status,
+    Unmet,
 )
 from supvisors.core.reconciler.reconcile import reconcile
+from supvisors.core.reconciler.requires import entries_of, resolve
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import CauseKind
 from supvisors.core.view import ClusterView
-from supvisors.model import AddressState, ConciliationStrategy, namespec
+from supvisors.model import FAILED_HEALTH, AddressState, ConciliationStrategy, HealthState, namespec
 from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
 SnapshotSource = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
 
 _REQUEST_ID: Final = "dry-run"
+#: The reasons that a change in another application can remove.
+_OBSTACLES: Final = (Reason.NO_HOST_FITS, Reason.REQUIREMENT)
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
 _UNTHROTTLED: Final = -(2**62)
 #: No program crashes or fails to start in a dry run, so these failures have happened before it.
-_NEVER_SIMULATED: Final = frozenset({Reason.CRASHED, Reason.START_FAILED, Reason.RESTART_LIMIT})
+_NEVER_SIMULATED: Final = frozenset(
+    {Reason.CRASHED, Reason.START_FAILED, Reason.RESTART_LIMIT, Reason.NOT_READY}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +153,7 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
         is_lost = status.reason is Reason.HOST_LOST and status.subject == host
         return is_lost or (status.cause.address == host and status.reason not in _NEVER_SIMULATED)
 
-    simulation = _Simulation(cluster, applications)
+    simulation = _Simulation(cluster, [_without(only_there, each) for each in applications])
     simulation.hosts[host] = Host(HostState.LOST, cluster.host(host).incarnation)
     delays = [
         f"{slot.namespec}: a failover would wait until its lease has expired, because self_fence "
@@ -159,6 +165,21 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
     outcome = simulation.run(is_affected)
     down = {*outcome.down, *(only_there - simulation.running())}
     return replace(outcome, down=tuple(sorted(down)), notes=(*outcome.notes, *delays))
+
+
+def _without(lost: Collection[str], application: Application) -> Application:
+    """Return an application whose entries of `requires` are unmet if they include a lost process.
+
+    This matters for unmanaged processes, which the simulation does not follow.
+    """
+    if not any(slot.rule.requires for slot in application.slots):
+        return application
+    names = {*lost, *(name.partition(":")[0] for name in lost)}
+    slots = []
+    for slot in application.slots:
+        entries = [entry for entry in entries_of(slot.namespec, slot.rule) if entry in names]
+        slots.append(replace(slot, unmet=(*slot.unmet, *map(Unmet, entries))))
+    return replace(application, slots=tuple(slots))
 
 
 def _why_no_master(view: ClusterView, lost: str) -> str:
@@ -212,7 +233,7 @@ class _Simulation:
         notes = []
         for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
             status = outcome.status
-            has_failed = status.state in FAILURES or status.reason is Reason.NO_HOST_FITS
+            has_failed = status.state in FAILURES or status.reason in _OBSTACLES
             if is_affected(status) and (has_failed or status.state in IN_PROGRESS):
                 text = f"{outcome.slot.namespec}: {explain.explain(self._cluster, outcome)}"
                 if status.reason is Reason.HOST_LOST:
@@ -226,6 +247,8 @@ class _Simulation:
         step = 1
         names = list(self._applications)
         while names:
+            resolved = resolve(self._cluster, list(self._applications.values()), reconcile)
+            self._applications = {each.record.name: each for each in resolved}
             before = dict(self._applications), dict(self._busy)
             commands = [command for name in names for command in self._reconcile(name, step)]
             yield from commands
@@ -327,10 +350,9 @@ class _Simulation:
 
 
 def _may_change(outcomes: Sequence[Outcome]) -> bool:
-    """Return whether any program is still starting or stopping, or waits for a host with room."""
+    """Return whether any program is still starting or stopping, or waits for room or `requires`."""
     return any(
-        each.status.state in UNSETTLED or each.status.reason is Reason.NO_HOST_FITS
-        for each in outcomes
+        each.status.state in UNSETTLED or each.status.reason in _OBSTACLES for each in outcomes
     )
 
 
@@ -340,6 +362,9 @@ def _after_success(slot: Slot, run: Run) -> Run:
         return replace(run, is_alive=False) if run.is_alive else run
     if slot.rule.wait_exit:
         return replace(run, phase=Phase.COMPLETED, is_alive=False, has_started=True)
-    return (
-        run if run.phase is Phase.RUNNING else replace(run, phase=Phase.RUNNING, has_started=True)
-    )
+    if run.health is HealthState.WAITING or (run.awaits_readiness and not run.health):
+        run = replace(run, health=HealthState.READY, health_reason="", awaits_readiness=False)
+    if run.phase is Phase.RUNNING:
+        return run
+    is_late = run.health in FAILED_HEALTH
+    return replace(run, phase=Phase.RUNNING, has_started=True, awaits_readiness=is_late)

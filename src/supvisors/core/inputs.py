@@ -275,6 +275,8 @@ class PeerSnapshot:
         timestamp: for a member, the highest timestamp that the responding agent knows.
         reports, leaving, reports_seq: as in `ProcessListLoaded`.
         rules: for a member, the master's stored rules if the member has others.
+        unmet_requires: for a member, those of its programs with a liveness check or a memory limit
+            whose `requires` is unmet.
     """
 
     tap_boot: str
@@ -293,6 +295,7 @@ class PeerSnapshot:
     leaving: Literal["shutdown", "reload"] | None = None
     reports_seq: int = 0
     rules: RulesRecord | None = None
+    unmet_requires: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

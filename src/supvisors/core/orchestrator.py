@@ -333,6 +333,8 @@ class Orchestrator:
         remember(process, address, before, info)
         if process.rule.expected_loading and not self._is_member:
             self.reconciler.update_load(address.name)
+        if process.group in self.reconciler.requirements.index.applications:
+            self.reconciler.mark(self.slots.key_at(process.namespec, address.name))
 
     def _follow_rules(self) -> None:
         self.rules.follow_table()
@@ -456,6 +458,8 @@ class Orchestrator:
         if changed := self.reconciler.advance(conciliation):
             self._sender.update(changed)
             self.views.update(changed)
+        if self.reconciler.requirements.take_liveness_news():
+            self.desired.version += 1  # members fetch the unmet entries with the desired state
 
     def _own_epoch(self) -> Vote | None:
         return self._leadership.vote if self._leadership.leads else None

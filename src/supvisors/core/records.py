@@ -184,6 +184,8 @@ class RunRecord:
         is_presumed: its host was lost, and has not confirmed the end.
         stop_requested: why the master stops it, or None.
         stop_wait_s: for a self-fenced run, its `stopwaitsecs`. A new master may have no report.
+        was_late: it has missed the deadline of its readiness check, so its start has failed. It
+            may have become ready since.
     """
 
     address: str
@@ -200,6 +202,8 @@ class RunRecord:
     stop_requested: Cause | None = None
     self_fence_s: int = 0
     stop_wait_s: int = 0
+    awaits_readiness: bool = False
+    was_late: bool = False
 
     @property
     def is_active(self) -> bool:

@@ -19,6 +19,19 @@ def disabled(named: str) -> str:
     return f"{named} is disabled. Hint: run 'supvisors enable {named}' first"
 
 
+def unmet_requirement(namespec: str, entry: str, state: str) -> str:
+    """Return the error for a start whose `requires` is not about to be met.
+
+    Args:
+        state: a phrase for the state of the entry, such as "is STOPPED".
+    """
+    return (
+        f"{namespec} cannot start, because it requires {entry}, which {state}. Nothing was started "
+        f"or stopped. Hint: run 'supvisors start {entry}' first, or 'supvisors why {entry}' to see "
+        "why it is not ready"
+    )
+
+
 def not_in_conflict(named: str) -> str:
     """Return the error for a request to keep one copy of a process that has no duplicates."""
     return (

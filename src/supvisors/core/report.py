@@ -256,6 +256,7 @@ class SelfReport:
             locations=locations,
             timestamp=desired.timestamp,
             rules=rules if rules.timestamp != had.rules_timestamp else None,
+            unmet_requires=self._orchestrator.reconciler.requirements.unmet_for_liveness(member),
         )
 
     def _page(

@@ -167,6 +167,9 @@ class RunTracker:
             before = previous.get(namespec, _NO_INSTRUCTION).readiness
             if is_reload and readiness not in ("", before):
                 self._update(namespec, has_passed=True)
+            elif readiness and not before and self._processes[namespec]:
+                # `autostart` was faster than the program's first instruction.
+                self._update(namespec, awaits_readiness=True)
             self._refresh_health(namespec)
 
     def instruction(self, namespec: str) -> Instruction:
@@ -382,7 +385,8 @@ class RunTracker:
         if run is None or run.phase not in ACTIVE_PHASES:
             return
         if run.phase is Phase.STARTING:
-            self._update(namespec, phase=Phase.RUNNING, has_started=True)
+            awaits = not self._has_passed(namespec, run)
+            self._update(namespec, phase=Phase.RUNNING, has_started=True, awaits_readiness=awaits)
         self._processes[namespec] = True
         self._refresh_health(namespec)
 
@@ -508,6 +512,9 @@ class RunTracker:
     def _refresh_health(self, namespec: str) -> None:
         """Derive the health of an existing process from its state, its checks and their results."""
         run = self.run(namespec)
+        is_running = self._processes.get(namespec)
+        if run and run.awaits_readiness and is_running and self._has_passed(namespec, run):
+            self._update(namespec, awaits_readiness=False)
         if run is None or not self.instruction(namespec).has_checks:
             self._set_health(namespec, HealthState.NONE)
         elif run.health is HealthState.UNHEALTHY:
@@ -515,7 +522,7 @@ class RunTracker:
         elif not self._has_passed(namespec, run):
             if run.health not in (HealthState.WAITING, HealthState.LATE):
                 self._set_health(namespec, HealthState.WAITING, self._not_passed_reason(namespec))
-        elif self._processes.get(namespec):
+        elif is_running:
             self._set_health(namespec, HealthState.READY)
         else:
             self._set_health(namespec, HealthState.WAITING, "the process is not RUNNING yet")

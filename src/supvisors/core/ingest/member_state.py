@@ -33,6 +33,9 @@ class MemberState:
     """Fetches the rules and the desired state of this host's programs from the master.
 
     It is used on members, the hosts that cannot become master and have no assignment table.
+
+    Attributes:
+        unmet_requires: see `PeerSnapshot`.
     """
 
     def __init__(
@@ -55,6 +58,7 @@ class MemberState:
         self._requested_s = NEVER
         #: The last record of our stream that changed which programs this host has.
         self._listed_seq = 0
+        self.unmet_requires: frozenset[str] = frozenset()
 
     def load_table(self, saved: SavedTable | None) -> None:
         """Load the operator commands from an old table on disk, so that their stops still apply."""
@@ -112,6 +116,7 @@ class MemberState:
             return
         if snapshot.rules is not None:
             self._rules.replace(snapshot.rules)
+        self.unmet_requires = frozenset(snapshot.unmet_requires)
         desired = self._desired
         desired.merge(snapshot.desired)
         desired.raise_timestamp(snapshot.timestamp)

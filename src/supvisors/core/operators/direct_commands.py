@@ -14,10 +14,11 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.messages import CallResult, RpcAction
 from supvisors.core.operators.waiting import LIMIT_S
+from supvisors.core.orchestration import explain
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import AddressState
+from supvisors.model import FAILED_HEALTH, AddressState
 from supvisors.runs import Phase, Run
 
 
@@ -57,6 +58,7 @@ class DirectCommands:
 
     def __init__(self, shared: Shared, calls: PeerCalls, desired: DesiredStates) -> None:
         self._clock = shared.clock
+        self._processes = shared.processes
         self._reports = shared.reports
         self._calls = calls
         self._desired = desired
@@ -75,7 +77,7 @@ class DirectCommands:
         """Start or stop processes, given as namespec and host, and call `done` once.
 
         Args:
-            waits: until they run or have ended, and not only until supervisord has responded.
+            waits: until they are ready or have ended, and not only until supervisord has responded.
             cause: the text for events.
         """
         parts = [_Target(name, address, self._run(name, address)) for name, address in targets]
@@ -134,10 +136,23 @@ class DirectCommands:
         run = self._run(part.namespec, part.address)
         if run is None or not self._is_new(part):
             return None
-        if run.has_started or not command.waits:
+        if not command.waits or run.phase is Phase.COMPLETED:
             return ""
+        if run.has_started and not run.awaits_readiness:
+            return ""
+        rule = self._processes.program_rule(part.namespec)
+        if run.health in FAILED_HEALTH:
+            return (
+                f"{part.namespec} is not ready: {explain.missed_readiness(rule, run)}. It keeps "
+                f"running. Hint: run 'supvisors tail {part.namespec}' to see its output"
+            )
         if run.is_alive:
             return None
+        if run.awaits_readiness:
+            return (
+                f"{part.namespec} ended before {explain.readiness_check(rule)} had passed. Hint: "
+                f"run 'supvisors tail {part.namespec} --stderr' to see its errors"
+            )
         return f"{part.namespec} is {'FATAL' if run.phase is Phase.START_FAILED else 'STOPPED'}"
 
     def _stop_result(self, command: _Command, part: _Target) -> str | None:

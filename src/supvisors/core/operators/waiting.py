@@ -22,7 +22,7 @@ from supvisors.core.outputs import CompleteRequest
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
 from supvisors.core.records import CauseKind, Key, RunRecord
 from supvisors.core.shared import Shared
-from supvisors.model import AddressState
+from supvisors.model import AddressState, HealthState
 
 #: How long an operator is kept waiting, and how long if there is no master all that time.
 LIMIT_S: Final = 600.0
@@ -211,7 +211,8 @@ class WaitingRequests:
         if action in _MOVES and len(slot.live_runs) > 1:
             return not all(map(self._is_reachable, slot.live_runs))
         if state is State.STARTING and action in ("start_process", "restart_process"):
-            return run is not None and run.has_started  # it does not wait for an init job's end
+            # It does not wait for an init job's end.
+            return run is not None and run.has_started and not run.awaits_readiness
         return state not in IN_PROGRESS
 
     def _is_reachable(self, run: RunRecord) -> bool:
@@ -227,6 +228,8 @@ class WaitingRequests:
         if host is None or host.state is not HostState.REPORTING:
             return True
         if (reported := outcome.slot.reported(run)) is not None:
+            if reported.awaits_readiness and reported.health is HealthState.WAITING:
+                return run.awaits_readiness
             return (reported.phase, reported.is_alive) == (run.phase, run.is_alive)
         return host.incarnation != run.incarnation or not run.has_started
 
@@ -260,11 +263,13 @@ class WaitingRequests:
             return ""
         if status.state is State.DISABLED:
             return rejections.disabled(name)
-        if status.state is State.OUTDATED:
+        if status.state is State.OUTDATED and status.reason is Reason.HOST_UNREACHABLE:
             return f"{name} was not stopped, because {hosts} is unreachable; that follows later"
-        text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome)}"
+        is_dependent = status.reason is Reason.REQUIREMENT
+        entry = self._reconciler.requirements.describe(status.subject) if is_dependent else ""
+        text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome, entry)}"
         # A blocked slot needs no hint, because the program that blocks it is listed too.
-        has_hint = status.state in (State.FAILED, State.UNSCHEDULABLE)
+        has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
         hint = explain.hint(self._slots.cluster(may_act=False), outcome)
         return f"{text}. Hint: {hint}" if has_hint else text
 
@@ -335,7 +340,7 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
                 wait, outcome
             )
         case State.OUTDATED:
-            return action not in _REPLACEMENTS
+            return action not in _REPLACEMENTS and slot.run is not None and slot.is_ready(slot.run)
         case State.STARTING:
             return True
         case State.ABSENT:

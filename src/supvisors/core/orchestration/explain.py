@@ -30,7 +30,7 @@ from supvisors.model import (
     ConciliationStrategy,
     ProcessRule,
 )
-from supvisors.runs import Phase
+from supvisors.runs import Phase, Run
 
 #: A text names at most this many hosts.
 HOSTS_MAX: Final = 10
@@ -67,6 +67,10 @@ _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
+_MEET: Final = (
+    "run 'supvisors why {subject}' to see why it is not ready, or 'supvisors start {subject}' to "
+    "start it"
+)
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -102,6 +106,15 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "it was not restarted, because the rolling restart could not start {subject}",
         "fix {subject}, then repeat the rolling restart",
     ),
+    (State.READY, Reason.REQUIREMENT): (
+        "it keeps running on {host} despite '{cause}', because it could not start again: it "
+        "requires {subject}, which {entry}",
+        _MEET,
+    ),
+    (State.OUTDATED, Reason.REQUIREMENT): (
+        "it keeps running on {host} until it can start again: it requires {subject}, which {entry}",
+        _WHY,
+    ),
     (State.OUTDATED, Reason.NONE): ("it runs on {host} until its turn comes ({cause})", ""),
     (State.OUTDATED, Reason.HOST_UNREACHABLE): (
         "it keeps running on {host} until {subject} reports ({cause})",
@@ -123,6 +136,11 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         _AGENT,
     ),
     (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
+    (State.FAILED, Reason.NOT_READY): (
+        "it is not ready on {subject}: {missed}. It keeps running and is still checked",
+        "run 'supvisors tail {name} --address {host}' to see its output. Fix the program and run "
+        "'supvisors restart {name}', or raise 'within' if it needs more time",
+    ),
     (State.FAILED, Reason.RESTART_LIMIT): (
         f"it was restarted {RESTARTS_MAX} times and crashed again on {{subject}}: given up",
         _RETRY,
@@ -140,6 +158,10 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     (State.BLOCKED, Reason.EARLIER_PROGRAM): (
         "it waits for {subject}, which is {blocker}",
         _WHY + "; the application continues once that program has started",
+    ),
+    (State.BLOCKED, Reason.REQUIREMENT): (
+        "it requires {subject}, which {entry}. It starts as soon as that is ready",
+        _MEET,
     ),
     (State.STOPPING, Reason.NONE): ("it is being stopped in stop_sequence order ({cause})", ""),
     (State.RELOCATING, Reason.NONE): ("it is stopping on {host} ({cause})", ""),
@@ -163,6 +185,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "it waits for the application {subject}, which has a lower start_sequence",
         _WHY,
     ),
+    (State.WAITING, Reason.REQUIREMENT): ("it requires {subject}, which {entry}", _WHY),
     (State.WAITING, Reason.PROGRAM_STOPPING): ("it waits for {subject} to stop", _WHY),
     (State.STARTABLE, Reason.NONE): ("it is due to start ({cause})", ""),
     (State.STARTABLE, Reason.THROTTLED): (
@@ -203,7 +226,8 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     The phrase refers to the program as "it".
 
     Args:
-        blocker: for a blocked slot, the result of `describe_blocker` if the caller has it.
+        blocker: for a blocked slot, the result of `describe_blocker` if the caller has it. For
+            an unmet entry of `requires`, a phrase for its state.
     """
     slot = outcome.slot
     status = outcome.status
@@ -215,6 +239,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     run = next((each for each in slot.live_runs if each.self_fence_s), None)
     deadline_s = fenced_s(cluster, run) if run is not None else None
     failed_hosts = failed_hosts_of(outcome)
+    reported = slot.reported(slot.run) if slot.run is not None else None
     is_placement = status.reason is Reason.NO_HOST_FITS
     text = text.format(
         subject=status.subject,
@@ -227,9 +252,43 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         self_fence=run.self_fence_s if run is not None else 0,
         countdown=f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else "",
         blocker=blocker or "required and is not running",
-        until=", and must exit first because wait_exit is set" if slot.rule.wait_exit else "",
+        entry=blocker or "is not ready",
+        missed=missed_readiness(slot.rule, reported),
+        until=_until(slot),
     )
     return text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+
+
+def readiness_check(rule: ProcessRule) -> str:
+    """Return a phrase that names the readiness check of a program."""
+    check = rule.readiness
+    named = f" {check.kind} {check.target}".rstrip() if check is not None else ""
+    return f"its readiness check{named}"
+
+
+def missed_readiness(rule: ProcessRule, run: Run | None) -> str:
+    """Return a phrase for a readiness check that did not pass in time, with its last failure."""
+    limit = f"within {rule.readiness.within_s} s" if rule.readiness is not None else "in time"
+    return f"{readiness_check(rule)} did not pass {limit}{_last_failure(run)}"
+
+
+def awaited_check(slot: Slot) -> str:
+    """Return the readiness check that a start waits for, with its last failure, or ''."""
+    run = slot.run
+    if run is None or slot.rule.readiness is None or slot.rule.wait_exit:
+        return ""
+    return readiness_check(slot.rule) + _last_failure(slot.reported(run))
+
+
+def _last_failure(run: Run | None) -> str:
+    return f" ({run.health_reason})" if run is not None and run.health_reason else ""
+
+
+def _until(slot: Slot) -> str:
+    if slot.rule.wait_exit:
+        return ", and must exit first because wait_exit is set"
+    check = awaited_check(slot)
+    return f", and waits for {check}" if check else ""
 
 
 def _caveat(cluster: Cluster, outcome: Outcome) -> str:

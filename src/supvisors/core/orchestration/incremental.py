@@ -15,10 +15,11 @@ import heapq
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import filterfalse, islice
+from itertools import chain, filterfalse, islice
 from typing import Final
 
 from supvisors.core.orchestration.hosts import Hosts
+from supvisors.core.orchestration.requirements import RequirementTracker
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
@@ -35,6 +36,7 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.observe import is_same_run
 from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
+from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import Assignment, DesiredState, Key, RunRecord
 from supvisors.core.replication.table import Table
@@ -82,6 +84,7 @@ class Reconciler:
 
     Attributes:
         may_act: see `Cluster`. The caller marks everything when it sets this.
+        requirements: the state of the entries of `requires`.
     """
 
     def __init__(self, shared: Shared, table: Table, hosts: Hosts, slots: Slots) -> None:
@@ -110,6 +113,7 @@ class Reconciler:
         self._not_held_up: dict[str, int] = {}
         self._changed: dict[Key, Outcome] = {}
         self.may_act = False
+        self.requirements = RequirementTracker(shared, slots, self.of_application)
 
     # --- the result ------------------------------------------------------------------------
 
@@ -187,12 +191,12 @@ class Reconciler:
     @property
     def is_up_to_date(self) -> bool:
         """Whether all changes have been evaluated, so that the cached outcomes are current."""
-        return not self._queue
+        return not self._queue and not self.requirements.changed
 
     @property
     def due_s(self) -> float | None:
         """The monotonic time at which `advance` must next be called, or None if never."""
-        if self._queue:
+        if self._queue or self.requirements.changed:
             return self._clock.now
         while self._deadlines:
             deadline_s, key = self._deadlines[0]
@@ -206,10 +210,15 @@ class Reconciler:
 
     def mark(self, key: Key) -> None:
         """Mark a program or replica for re-evaluation, even if it is new or has been removed."""
-        if self.get(key) is not None or self._slots.exists(key):
-            name = application_of(key[1])
-            self._groups[name].dirty[key] = None
-            self._enqueue(name)
+        name = application_of(key[1])
+        if name in self.requirements.index.applications:
+            self.requirements.changed[key] = None
+        if self.get(key) is None:
+            if not self._slots.exists(key):
+                return
+            self.requirements.add_program(key[1])
+        self._groups[name].dirty[key] = None
+        self._enqueue(name)
 
     def mark_program(self, namespec: str) -> None:
         """Mark a program and all its replicas for re-evaluation."""
@@ -224,6 +233,7 @@ class Reconciler:
 
     def mark_all(self) -> None:
         """Mark all programs for re-evaluation, including those that new rules have just added."""
+        self.requirements.follow_rules()
         self._queue = []  # the order of the applications may have changed
         for name, group in list(self._groups.items()):
             group.is_queued = False
@@ -281,6 +291,8 @@ class Reconciler:
         """
         while self._deadlines and self._deadlines[0][0] <= self._clock.now:
             self.mark(heapq.heappop(self._deadlines)[1])
+        if self.requirements.index.applications:
+            self._update_requirements()
         budget = SLOTS_PER_ITERATION
         while (self._queue or self._release_throttled()) and budget > 0:
             _, name = heapq.heappop(self._queue)
@@ -289,6 +301,60 @@ class Reconciler:
         changed = list(self._changed.values())
         self._changed = {}
         return changed
+
+    def _update_requirements(self) -> None:
+        """Bring the entries of `requires` up to date before any program starts because of them.
+
+        The loss of a host changes a dependent and its entry at once, and the dependent may come
+        first in the queue. So the required applications are evaluated beforehand, without effect.
+        """
+        requirements = self.requirements
+        for key in requirements.take_outdated():
+            self._mark_dirty(key)
+        changed = requirements.changed
+        requirements.changed = {}
+        for key in changed:
+            if key not in self._groups[application_of(key[1])].dirty:
+                self._update_standing(key, self.get(key))
+        for _ in range(PASSES_MAX):
+            names = {name for _, name in self._queue} & requirements.index.applications
+            if not sum(map(self._preview, sorted(names))):
+                return
+
+    def _preview(self, name: str) -> bool:
+        """Update an application's standings from its next result; return if an entry changed."""
+        group = self._groups[name]
+        dirty = {key: None for key in group.dirty if self._slots.exists(key)}
+        cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
+        application = self.application(name, sorted([*dirty, *self._sample(group, dirty, room=0)]))
+        result = reconcile(cluster, application)
+        if result.record != application.record:
+            application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
+            result = reconcile(cluster, application)
+        has_changed = False
+        for outcome in result.outcomes:
+            key = outcome.slot.key
+            if key not in dirty and outcome.status != group.outcomes[key].status:
+                group.dirty[key] = None  # the real evaluation must confirm or correct the standing
+            has_changed |= self._update_standing(key, outcome)
+        return has_changed
+
+    def _confirm_standings(self, name: str, keys: Iterable[Key]) -> None:
+        """Pass on the new outcomes of an application's slots, if an entry names the application."""
+        for key in keys if name in self.requirements.index.applications else ():
+            self._update_standing(key, self.get(key))
+
+    def _update_standing(self, key: Key, outcome: Outcome | None) -> bool:
+        """Pass on the outcome of a required slot; return whether an entry has changed."""
+        dependents = self.requirements.update(key, outcome)
+        for each in dependents or ():
+            self._mark_dirty(each)
+        return dependents is not None
+
+    def _mark_dirty(self, key: Key) -> None:
+        name = application_of(key[1])
+        self._groups[name].dirty[key] = None
+        self._enqueue(name)
 
     def _pending_count(self) -> int:
         return sum(
@@ -320,9 +386,9 @@ class Reconciler:
         """Call `reconcile()` for one application, and return the number of slots it was given."""
         group = self._groups[name]
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
-        for key in group.dirty:
-            if key not in dirty:
-                self._store(group, key, None)
+        removed = [key for key in group.dirty if key not in dirty]
+        for key in removed:
+            self._store(group, key, None)
         group.dirty = {}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
         sampled = self._sample(group, dirty, room=PENDING_MAX - cluster.pending)
@@ -344,6 +410,7 @@ class Reconciler:
                 moved[sampled[key]] += 2
             if self.may_act:
                 self._write(group, before.assignment, outcome.slot.assignment)
+        self._confirm_standings(name, chain(removed, (slot.key for slot in application.slots)))
         group.sample_sizes = moved
         if moved or group.dirty:
             self._enqueue(name)
@@ -378,7 +445,8 @@ class Reconciler:
         previous = self.get(key)
         is_unchanged = previous and previous.slot.assignment == self._slots.assignment(key)
         changed_s = previous.slot.changed_s if previous and is_unchanged else self._clock.now
-        return self._slots.slot(key, extra, changed_s)
+        slot = self._slots.slot(key, extra, changed_s)
+        return self.requirements.index.complete(slot) if slot.rule.requires else slot
 
     def _store(self, group: _Group, key: Key, outcome: Outcome | None) -> bool:
         """Cache or remove a program's result; return whether its equivalence class changed."""
@@ -413,6 +481,7 @@ class Reconciler:
         return True
 
     def _index(self, key: Key, previous: Outcome | None, outcome: Outcome | None) -> None:
+        self.requirements.track_dependent(key, previous, outcome)
         if previous is not None:
             self._placed_by_load[previous.slot.rule.expected_loading].discard(key)
             self._awaiting.get(previous.own_status.subject, {}).pop(key, None)
@@ -497,6 +566,8 @@ class Reconciler:
 
 
 _DUE: Final = (State.STARTABLE, State.UNSCHEDULABLE)
+#: The reasons of running slots that may wait to be replaced.
+_KEPT_RUNNING: Final = (Reason.NOT_READY, Reason.REQUIREMENT)
 _HOST_SHORTAGES: Final = (Reason.NO_HOST_FITS, Reason.START_FAILED, Reason.HOST_UNREACHABLE)
 
 
@@ -527,7 +598,8 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
 
 
 def _depends_on_load(status: Status) -> bool:
-    return status.state in (State.STARTABLE, State.OUTDATED) or status.reason in _HOST_SHORTAGES
+    is_placed = status.state in (State.STARTABLE, State.OUTDATED)
+    return is_placed or status.reason in _HOST_SHORTAGES or status.reason in _KEPT_RUNNING
 
 
 def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:
@@ -548,10 +620,11 @@ def _class_of(outcome: Outcome) -> Hashable:
     run = slot.run
     return (
         (rule.start_sequence, rule.stop_rank, rule.required, rule.wait_exit, slot.replica != ""),
-        (rule.starting_failure_strategy, rule.running_failure_strategy),
+        (rule.starting_failure_strategy, rule.running_failure_strategy, slot.requires_depth),
         (slot.desired.generation, slot.desired.is_stopped, slot.desired.is_disabled),
         (own.state, own.reason, own.cause.kind, own.cause.timestamp),
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
+        run and (run.awaits_readiness, run.was_late),
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

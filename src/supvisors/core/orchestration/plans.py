@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final, Literal
 
 from supvisors.core.orchestration import explain
@@ -18,7 +19,7 @@ from supvisors.core.reconciler.model import (
     State,
 )
 from supvisors.core.records import Cause, CauseKind, Key
-from supvisors.core.view import PlanStatus
+from supvisors.core.view import PlanStatus, replica_name
 
 #: The history names at most this many processes of a plan.
 NAMES_MAX: Final = 5
@@ -119,9 +120,14 @@ class Plans:
         )
         self._outbox.note(reason, *facts, level="debug")
 
-    def statuses(self) -> tuple[PlanStatus, ...]:
-        """Return the starts and stops in progress, grouped by command or event, sorted by ID."""
-        return tuple(sorted(map(_status, self._plans.values()), key=lambda each: each.plan_id))
+    def statuses(self, describe_entry: Callable[[str], str]) -> tuple[PlanStatus, ...]:
+        """Return the starts and stops in progress, grouped by command or event, sorted by ID.
+
+        Args:
+            describe_entry: returns a phrase for the state of an entry of `requires`.
+        """
+        statuses = (_status(plan, describe_entry) for plan in self._plans.values())
+        return tuple(sorted(statuses, key=lambda each: each.plan_id))
 
 
 def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
@@ -134,6 +140,7 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
         status.state in FAILURES
         or status.state is State.DISABLED
         or status.reason is Reason.NO_HOST_FITS
+        or (status.state is State.READY and status.reason is Reason.REQUIREMENT)
         or (status.reason is Reason.HALTED and status.cause != plan.cause)
     ):
         plan.failure = f"{outcome.slot.namespec}: {explain.explain(cluster, outcome)}"
@@ -143,21 +150,34 @@ def _action_of(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
     return "stop" if any(each.status.state in BEING_STOPPED for each in outcomes) else "start"
 
 
-def _status(plan: _Plan) -> PlanStatus:
+def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
     cause = plan.cause
     parts = [cause.request] if cause.request else [cause.kind.value, cause.subject, cause.address]
     if plan.application != cause.subject:
         parts.append(plan.application)
     active = {each.slot.namespec for each in plan.slots.values() if _is_active(each)}
     waiting = {each.slot.namespec: each.slot.rule.start_sequence for each in plan.slots.values()}
+    waits = islice(_waits(plan, describe_entry), NAMES_MAX)
     return PlanStatus(
         "/".join(filter(None, parts)),
         _action_of(plan.slots.values()),
         plan.application,
         tuple(sorted(waiting.keys() - active, key=lambda name: (waiting[name], name))),
         tuple(sorted(active)),
-        explain.describe(plan.cause, plan.application),
+        "; ".join([explain.describe(plan.cause, plan.application), *waits]),
     )
+
+
+def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
+    """Yield the readiness checks and the entries of `requires` that a plan is waiting for."""
+    for key in sorted(plan.slots):
+        slot = plan.slots[key].slot
+        status = plan.slots[key].status
+        name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
+        if status.reason is Reason.REQUIREMENT:
+            yield f"{name} requires {status.subject}, which {describe_entry(status.subject)}"
+        elif status.state is State.STARTING and (check := explain.awaited_check(slot)):
+            yield f"{name} waits for {check}"
 
 
 def _is_active(outcome: Outcome) -> bool:

@@ -13,8 +13,10 @@ from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler.model import Outcome, Reason, Slot, State
+from supvisors.core.reconciler.observe import is_moved_away
 from supvisors.core.reconciler.placement import LOADING_MAX, Obstacle, obstacle, place
-from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState, slot_key
+from supvisors.core.reconciler.requires import Standing, entries_of
+from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
@@ -106,6 +108,8 @@ class Requests:
         records = list(self._by_action[request.action](request, cause))
         if arriving := [record.name for record in records if record.move.timestamp]:
             self._check_fit_together(arriving, cause.address)
+        if self._reconciler.requirements.index.dependents:
+            self._check_requirements(records, timestamp)
         return records
 
     # --- applications ----------------------------------------------------------------------
@@ -435,6 +439,29 @@ class Requests:
             )
             raise RequestRejectedError("FAILED", text)
 
+    def _check_requirements(self, records: Sequence[DesiredState], timestamp: int) -> None:
+        """Reject a start if an entry of `requires` is down, and the request does not start it."""
+        requirements = self._reconciler.requirements
+        keys = {key for record in records if record.generation for key in self._keys_of(record)}
+        slots = (self._slots.slot(key, records) for key in sorted(keys))
+        started = {slot.namespec: slot.rule for slot in slots if _is_started_at(slot, timestamp)}
+        for name, rule in started.items():
+            for entry in entries_of(name, rule):
+                if requirements.index.of(entry) is not Standing.DOWN:
+                    continue
+                down = set(requirements.index.deciding(entry))
+                if not down or not down <= started.keys():
+                    text = rejections.unmet_requirement(name, entry, requirements.describe(entry))
+                    raise RequestRejectedError("FAILED", text)
+
+    def _keys_of(self, record: DesiredState) -> list[Key]:
+        """Return the keys of the programs and replicas to which a desired state record applies."""
+        if record.address:
+            return [slot_key(record.name, record.address)] if record.name else []
+        if ":" in record.name:
+            return self._slots.keys(record.name)
+        return [outcome.slot.key for outcome in self._reconciler.of_application(record.name)]
+
     def _check_fit_together(self, names: Sequence[str], host: str) -> None:
         """Reject programs that fit on a host one by one, but not all together."""
         new = [p for p in map(self._find, names) if host not in self._active_hosts(p)]
@@ -454,6 +481,19 @@ def _forget_arguments(outcomes: Sequence[Outcome], cause: Cause) -> _Records:
         slot = outcome.slot
         if outcome.status.state is State.STOPPED_BY_OPERATOR and slot.desired.arguments.timestamp:
             yield DesiredState(slot.namespec, slot.replica, arguments=cause)
+
+
+def _is_started_at(slot: Slot, timestamp: int) -> bool:
+    """Return whether the request with this timestamp gives a program or replica a new run."""
+    desired = slot.desired
+    run = slot.run
+    if desired.is_stopped or desired.is_disabled:
+        return False
+    is_restarted = desired.restart.timestamp == timestamp
+    if run is not None and run.is_active:
+        return is_restarted or (desired.move.timestamp == timestamp and is_moved_away(slot, run))
+    is_done = slot.rule.wait_exit and run is not None and run.phase is Phase.COMPLETED
+    return desired.start.timestamp == timestamp and (is_restarted or not is_done)
 
 
 def _is_active(slot: Slot) -> bool:

@@ -12,7 +12,7 @@ from supvisors.core.orchestration.plans import Plans
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
-from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Slot, State
+from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.rounds import APPLICATION_STARTS
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
@@ -159,7 +159,8 @@ class Views:
 
     def plans(self) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, by ID."""
-        return self._plans.statuses() if self.is_current else ()
+        describe_entry = self._reconciler.requirements.describe
+        return self._plans.statuses(describe_entry) if self.is_current else ()
 
     def intents(self) -> tuple[Intent, ...]:
         """Return the operators' stops, starts, disables and drains that still apply, sorted."""
@@ -240,7 +241,11 @@ class Views:
         replica = outcome.slot.replica
         if status.state in _NEED_MASTER and not self.is_current:
             return SlotStatus(replica, State.WAITING, "no_master", *_NO_MASTER)
-        blocker = self._blocker(status.subject) if status.state is State.BLOCKED else ""
+        blocker = ""
+        if status.reason is Reason.REQUIREMENT:
+            blocker = self._reconciler.requirements.describe(status.subject)
+        elif status.state is State.BLOCKED:
+            blocker = self._blocker(status.subject)
         text = explain.explain(cluster, outcome, blocker)
         return SlotStatus(
             replica, status.state, status.reason.value, text, explain.hint(cluster, outcome)

@@ -96,6 +96,19 @@ class Cluster:
 
 
 @dataclass(frozen=True, slots=True)
+class Unmet:
+    """An entry of a program's `requires` that is not met.
+
+    Attributes:
+        entry: the name of an application, or a namespec.
+        is_expected: it is about to be met, because it is starting.
+    """
+
+    entry: str
+    is_expected: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Slot:
     """The unit that `reconcile()` starts and stops: a single-instance program, or one replica.
 
@@ -107,6 +120,8 @@ class Slot:
         changed_s: when the assignment last changed. Forgetting it only delays a deadline.
         stop_wait_s: Supervisor's `stopwaitsecs`; with `self_fence`, the longest on any host.
         started_ms: during a conflict, when each host's copy started, on a common clock.
+        unmet: the entries of its `requires` that are not met.
+        requires_depth: higher than that of the programs of its application that it requires.
     """
 
     namespec: str
@@ -119,6 +134,8 @@ class Slot:
     changed_s: float = 0.0
     stop_wait_s: int = 10
     started_ms: Mapping[str, int] = field(default_factory=dict)
+    unmet: tuple[Unmet, ...] = ()
+    requires_depth: int = 0
 
     @property
     def key(self) -> Key:
@@ -136,6 +153,16 @@ class Slot:
             return []
         return [run for run in (self.assignment.run, *self.assignment.others) if run.is_alive]
 
+    @property
+    def first_unmet(self) -> Unmet | None:
+        """The entry that decides its status: one that is not about to be met, if there is one."""
+        return min(self.unmet, key=lambda each: each.is_expected) if self.unmet else None
+
+    @property
+    def stop_order(self) -> tuple[int, int]:
+        """Its place in the stop order of its application. The highest value stops first."""
+        return self.rule.stop_rank, self.requires_depth
+
     def reported(self, record: RunRecord) -> Run | None:
         """Return the host's own report of the execution that `record` describes, or None."""
         report = self.reports.get(record.address)
@@ -144,8 +171,13 @@ class Slot:
         return run if is_same else None
 
     def is_ready(self, run: RunRecord) -> bool:
-        """Return whether a program has started successfully, or a `wait_exit` job has completed."""
-        return run.phase is Phase.COMPLETED or (run.has_started and not self.rule.wait_exit)
+        """Return whether a run has been RUNNING and passed its readiness check, or has completed.
+
+        A `wait_exit` job must complete. Later restarts within the run do not change the result.
+        """
+        return run.phase is Phase.COMPLETED or (
+            run.has_started and not run.awaits_readiness and not self.rule.wait_exit
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +251,7 @@ class Reason(StrEnum):
     START_OVERDUE = "start_overdue"
     STOP_OVERDUE = "stop_overdue"
     FENCING = "fencing"
+    NOT_READY = "not_ready"
 
     START_FAILED = "start_failed"
     RESTART_LIMIT = "restart_limit"
@@ -232,6 +265,8 @@ class Reason(StrEnum):
     EARLIER_APPLICATION = "earlier_application"
     PROGRAM_STOPPING = "program_stopping"
     ROLLING_RESTART_FAILED = "rolling_restart_failed"
+    #: `subject` is an unmet entry of `requires`.
+    REQUIREMENT = "requirement"
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
-from supvisors.model import ConciliationStrategy
+from supvisors.model import FAILED_HEALTH, ConciliationStrategy
 from supvisors.runs import ACTIVE_PHASES, Origin, Phase, Run
 
 #: After running for this long, a program has all its restart attempts again.
@@ -153,8 +153,10 @@ def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
 
 def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
     """Copy the reported status of a run, unless the table already has a later one."""
-    reported = _PROGRESS.get(run.phase, _ENDING), not run.is_alive
-    known = _PROGRESS.get(record.phase, _ENDING), not record.is_alive
+    if run.health in FAILED_HEALTH and _is_unproven(run) and _is_unproven(record):
+        record = replace(record, was_late=True)
+    reported = _PROGRESS.get(run.phase, _ENDING), not run.is_alive, not _is_unproven(run)
+    known = _PROGRESS.get(record.phase, _ENDING), not record.is_alive, not _is_unproven(record)
     # A command that was delayed may still begin a run that the master has given up.
     if reported <= known and not record.is_presumed and record.phase is not Phase.CANCELLED:
         return record
@@ -172,9 +174,15 @@ def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
         phase=run.phase,
         is_alive=run.is_alive,
         has_started=run.has_started,
+        awaits_readiness=run.awaits_readiness,
         ended_at=ended_at,
         is_presumed=False,
     )
+
+
+def _is_unproven(run: Run | RunRecord) -> bool:
+    """Return whether a run has never been both RUNNING and past its readiness check."""
+    return run.awaits_readiness or not run.has_started
 
 
 # --- step 2: the other runs ----------------------------------------------------------------

@@ -179,7 +179,8 @@ def _apply_start_order(application: Application, outcomes: list[Outcome]) -> lis
     )
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
         outcome = outcomes[index]
-        if (status := _held_back(application, outcome, others)) is not None:
+        status = _held_back(application, outcome, others) or _awaiting_requirement(outcome)
+        if status is not None:
             outcome = replace(outcome, status=status)
             result[index] = outcome
         if outcome.status.state in IN_PROGRESS:
@@ -222,6 +223,15 @@ def _held_back(application: Application, outcome: Outcome, others: _Others) -> S
         earlier = application.earlier_application
         return Status(State.WAITING, Reason.EARLIER_APPLICATION, earlier, status.cause)
     return None
+
+
+def _awaiting_requirement(outcome: Outcome) -> Status | None:
+    """Return the status of a program that could start if its `requires` were met, or None."""
+    unmet = outcome.slot.first_unmet
+    if unmet is None or outcome.status.state is not State.STARTABLE:
+        return None
+    state = State.WAITING if unmet.is_expected else State.BLOCKED
+    return Status(state, Reason.REQUIREMENT, unmet.entry, outcome.status.cause)
 
 
 def _is_due_to_round(application: Application, outcome: Outcome) -> bool:
@@ -269,7 +279,14 @@ def _blocks_later_programs(outcome: Outcome) -> bool:
     if status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR):
         is_stopped = status.reason is Reason.NONE
         return rule.wait_exit and is_stopped and not _is_switched_off_job(outcome)
-    return status.state in _DOWN_FOR_NOW
+    return status.state in _DOWN_FOR_NOW or _is_outdated_and_late(outcome)
+
+
+def _is_outdated_and_late(outcome: Outcome) -> bool:
+    """Return whether a run that waits to be replaced has never become ready."""
+    run = outcome.slot.run
+    is_outdated = outcome.status.state is State.OUTDATED
+    return is_outdated and run is not None and not outcome.slot.is_ready(run)
 
 
 def _is_switched_off_job(outcome: Outcome) -> bool:
@@ -303,6 +320,8 @@ def _fails_rolling_restart(outcome: Outcome) -> bool:
     status = outcome.status
     if run is None or status.cause not in (run.stop_requested, run.cause):
         return False
+    if run.was_late and status.cause == run.cause:
+        return status.cause.at_a_time > 0  # it has ended, even if the run has become ready since
     is_without_host = status.state is State.ABSENT and status.reason is Reason.HOST_UNREACHABLE
     return status.cause.at_a_time > 0 and (status.state in _DOWN_FOR_NOW or is_without_host)
 
@@ -386,11 +405,11 @@ def _stop_in_order(
     """Request the stop of the programs that come next in the application's stop order."""
     if cluster.ending is not None and application.earlier_application:
         return outcomes
-    ranks = [each.slot.rule.stop_rank for each in outcomes if each.status.state is State.STOPPING]
+    ranks = [each.slot.stop_order for each in outcomes if each.status.state is State.STOPPING]
     highest = max(ranks, default=None)
     return [
         _request_stop(cluster, outcome, outcome.slot.live_runs, outcome.status.cause)
-        if outcome.status.state is State.STOPPING and outcome.slot.rule.stop_rank == highest
+        if outcome.status.state is State.STOPPING and outcome.slot.stop_order == highest
         else outcome
         for outcome in outcomes
     ]
@@ -403,6 +422,8 @@ def _stop_outdated(
     result = list(outcomes)
     in_progress = sum(outcome.status.state in IN_PROGRESS for outcome in outcomes)
     outdated = [i for i, outcome in enumerate(outcomes) if outcome.status.state is State.OUTDATED]
+    # A replica that does not work goes first, so that a failure costs no replica that works.
+    outdated.sort(key=lambda each: not _is_outdated_and_late(outcomes[each]))
     for index in sorted(outdated, key=lambda each: _start_order(outcomes[each])):
         outcome = outcomes[index]
         run = outcome.slot.run
@@ -411,6 +432,7 @@ def _stop_outdated(
             run is not None
             and in_progress < max(1, cause.at_a_time)
             and outcome.status.reason is not Reason.HOST_UNREACHABLE
+            and outcome.status.reason is not Reason.REQUIREMENT
             and not (cause.kind in rounds.EVACUATIONS and application.moving_application)
         ):
             outcome = _request_stop(cluster, outcome, [run], cause)
@@ -500,6 +522,7 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
                 (status.state is State.STARTING or status.reason is Reason.START_OVERDUE)
                 and runs == [slot.run]
                 and not slot.desired.is_disabled
+                and not slot.unmet
                 and (host.drain is None or bool(slot.replica) or run.cause == host.drain)
             )
             yield Command("start" if should_start else "cancel", run)

@@ -47,6 +47,9 @@ EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
 _MEANT_TO_BE_DOWN: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
 )
+_FAILED_STARTS: Final = frozenset(
+    {Reason.CRASHED, Reason.START_FAILED, Reason.NOT_READY, Reason.RESTART_LIMIT}
+)
 _AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 
 
@@ -68,6 +71,8 @@ def update_halt(cluster: Cluster, application: Application, outcome: Outcome) ->
             or (slot.is_ready(run) and failure(cluster, application, slot) is None)
         )
         halted_at = 0 if is_over else assignment.halted_at
+        if is_over and run.is_active and _stops_application(application, outcome, run):
+            halted_at = cluster.timestamp  # a new start does not replace a run that is LATE
     else:
         halted_at = cluster.timestamp if _stops_application(application, outcome, run) else 0
     if halted_at == assignment.halted_at:
@@ -81,18 +86,27 @@ def _stops_application(application: Application, outcome: Outcome, run: RunRecor
     status = outcome.own_status
     if status.state is not State.FAILED or is_superseded(application, slot, run):
         return False
-    if slot.is_ready(run):
+    if _is_running_failure(slot, run):
         return (
             status.reason in (Reason.CRASHED, Reason.HOST_LOST)
             and rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION
         )
     return (
-        status.reason in (Reason.CRASHED, Reason.START_FAILED)
+        status.reason in _FAILED_STARTS
         and status.cause == run.cause
         and run.cause.kind in APPLICATION_STARTS
         and rule.required
         and rule.starting_failure_strategy is StartingFailureStrategy.STOP
     )
+
+
+def _is_running_failure(slot: Slot, run: RunRecord) -> bool:
+    """Return whether the running failure strategy decides if a failure stops the application.
+
+    STOP_APPLICATION also applies to the crash of a RUNNING process that was not ready yet.
+    """
+    stops = slot.rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION
+    return slot.is_ready(run) or (stops and run.awaits_readiness and run.phase is Phase.CRASHED)
 
 
 def halt_cause(slot: Slot) -> Cause | None:
@@ -101,7 +115,7 @@ def halt_cause(slot: Slot) -> Cause | None:
     if assignment is None or not assignment.halted_at:
         return None
     kind = CauseKind.START_FAILURE_STOPS_APPLICATION
-    if slot.is_ready(assignment.run):
+    if _is_running_failure(slot, assignment.run):
         kind = CauseKind.FAILURE_STOPS_APPLICATION
     return Cause(assignment.halted_at, kind, subject=slot.namespec, address=assignment.run.address)
 

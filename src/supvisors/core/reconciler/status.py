@@ -139,14 +139,30 @@ def _active_status(
     restart = _restart_cause(application, slot, run)
     if restart is not None and not restart.at_a_time:
         return Status(State.STOPPING, cause=restart)
-    if not slot.is_ready(run):
-        return _starting_status(cluster, slot, run)
+    if slot.is_ready(run):
+        return _replacement_status(cluster, application, slot, run)
+    status = _starting_status(cluster, slot, run)
+    if status.reason is not Reason.NOT_READY:
+        return status
+    # Its start is over, so a rolling restart, a drain or a move need not wait for it.
+    replacement = _replacement_status(cluster, application, slot, run)
+    return replacement if replacement.state is State.OUTDATED else status
+
+
+def _replacement_status(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Status:
+    """Return OUTDATED if a run must be replaced and can be, and otherwise READY."""
+    restart = _restart_cause(application, slot, run)
     cause = restart or _relocation_cause(cluster, application, slot, run)
     if cause is None:
         return Status(State.READY, cause=run.cause)
     host = place(cluster, application, slot, cause, _failed_hosts(slot, cause))
     if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
         return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
+    if (unmet := slot.first_unmet) is not None:  # it could not start again, so it keeps running
+        state = State.OUTDATED if unmet.is_expected else State.READY
+        return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
     if cluster.host(run.address).state is not HostState.REPORTING:
         return Status(State.OUTDATED, Reason.HOST_UNREACHABLE, run.address, cause)
     return Status(State.OUTDATED, cause=cause)
@@ -156,9 +172,17 @@ def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
     # Supervisor concludes every start by itself, so only a host that is silent needs a timeout.
     # An init job has none, because later programs must not overtake it.
     is_reported = cluster.host(run.address).state is HostState.REPORTING
-    if slot.rule.wait_exit or (is_reported and run.phase is not Phase.PENDING):
+    is_concluded = is_reported and run.phase is not Phase.PENDING and not run.awaits_readiness
+    if run.was_late:
+        return Status(State.FAILED, Reason.NOT_READY, run.address, run.cause)
+    if slot.rule.wait_exit or is_concluded:
         return Status(State.STARTING, cause=run.cause)
     deadline_s = slot.changed_s + START_TIMEOUT_S
+    if run.awaits_readiness and slot.rule.readiness is not None:
+        deadline_s += slot.rule.readiness.within_s
+    if run.awaits_readiness and is_reported and cluster.now_s >= deadline_s:
+        # `within` counts from each spawn, so a process in a crash loop never becomes LATE.
+        return Status(State.FAILED, Reason.NOT_READY, run.address, run.cause)
     if cluster.now_s >= deadline_s:
         return Status(State.FAILED, Reason.START_OVERDUE, run.address, run.cause)
     return Status(State.STARTING, cause=run.cause, deadline_s=deadline_s)
@@ -379,6 +403,11 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
         return record.retry_cause
     if run.round < record.round and (run.has_started or run.stop_requested is not None):
         return record.cause
+    is_restarted_alone = (
+        slot.rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS
+    )
+    if _has_crashed(run) and run.awaits_readiness and is_restarted_alone:
+        return run.cause  # whatever waits for that start must go on waiting
     if _has_crashed(run):
         return Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
     if run.stop_requested is not None:

@@ -1,0 +1,337 @@
+"""Works out which entries of the rule `requires` are met, as an input of `reconcile()`.
+
+An *entry* is the name of an application or a namespec. A *dependent* is a program that has entries.
+A slot is a single-instance program, or one replica of a program.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import IntEnum
+from typing import Final
+
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    Application,
+    Cluster,
+    HostState,
+    Outcome,
+    Result,
+    Slot,
+    State,
+    Unmet,
+)
+from supvisors.core.records import CauseKind
+from supvisors.model import FAILED_HEALTH, ApplicationRule, ProcessRule
+from supvisors.runs import ACTIVE_PHASES, HealthState, Phase
+
+#: How often entries are computed again from results that depend on other entries. Each pass follows
+#: a chain of `requires` one step further.
+PASSES_MAX: Final = 32
+
+#: The causes of stops after which a program stays down, although no stop is in its desired state.
+_FINAL_STOPS: Final = frozenset(
+    {
+        CauseKind.MANUAL_STOP,
+        CauseKind.CLUSTER_END,
+        CauseKind.FAILURE_STOPS_APPLICATION,
+        CauseKind.START_FAILURE_STOPS_APPLICATION,
+    }
+)
+
+
+class Standing(IntEnum):
+    """How close a process, a program or an application is to being met."""
+
+    DOWN = 0
+    #: Its start is in progress and has no process yet, or its host is about to report.
+    QUEUED = 1
+    #: It has a process that is not ready yet.
+    STARTING = 2
+    MET = 3
+
+
+def entries_of(namespec: str, rule: ProcessRule) -> list[str]:
+    """Return the entries of a program, with each `:name` completed to a namespec.
+
+    The program itself is left out, because an application's entries apply to all its programs.
+    """
+    application = _application_of(namespec)
+    entries = (application + each if each.startswith(":") else each for each in rule.requires)
+    return [entry for entry in entries if entry != namespec]
+
+
+def process_standing(host: HostState, health: HealthState, *, is_running: bool) -> Standing:
+    """Return the standing of a process that was alive, and not stopping, at its last report."""
+    if host is HostState.LATE:
+        return Standing.QUEUED  # the host may have been lost
+    if host in (HostState.LOST, HostState.SHUT_DOWN) or health in FAILED_HEALTH:
+        return Standing.DOWN
+    if is_running and health is not HealthState.WAITING:
+        return Standing.MET
+    return Standing.STARTING if host is HostState.REPORTING else Standing.DOWN
+
+
+def slot_standing(
+    cluster: Cluster, outcome: Outcome, processes: Mapping[str, Standing]
+) -> Standing:
+    """Return the standing of a slot, given the `process_standing` on each host that runs it."""
+    slot = outcome.slot
+    status = outcome.status
+    if status.state is State.STOPPING:
+        is_final = slot.desired.is_stopped or status.cause.kind in _FINAL_STOPS
+        return Standing.DOWN if is_final else Standing.QUEUED
+    if status.state is State.WAITING:
+        return Standing.QUEUED
+    is_done = slot.rule.wait_exit and slot.run is not None and slot.run.phase is Phase.COMPLETED
+    # A later stop or `disable` does not undo what the job has done.
+    if is_done and status.state in (State.READY, State.STOPPED, State.DISABLED):
+        return Standing.MET
+    best = Standing.QUEUED if status.state in IN_PROGRESS else Standing.DOWN
+    for run in slot.live_runs:
+        if not run.is_active or (run is slot.run and status.state is State.FAILED):
+            continue
+        # Without a process, the run is between two of them, or the report is on its way.
+        absent = process_standing(
+            cluster.host(run.address).state, HealthState.NONE, is_running=False
+        )
+        found = processes.get(run.address, min(absent, Standing.QUEUED))
+        best = max(best, found if slot.is_ready(run) else min(found, Standing.STARTING))
+    return best
+
+
+@dataclass(slots=True)
+class _Program:
+    """The standings of the slots of one program, by replica, and how many slots have each."""
+
+    slots: dict[str, Standing] = field(default_factory=dict)
+    counts: Counter[Standing] = field(default_factory=Counter)
+
+    @property
+    def standing(self) -> Standing | None:
+        return max(+self.counts, default=None)
+
+
+class Requirements:
+    """The standing of every entry, which follows from the standings of the slots.
+
+    The cost of a change does not depend on the number of slots. The rules must not change.
+
+    Attributes:
+        applications: those that an entry names, as a whole or through one of their programs.
+        dependents: by entry, the programs that have it.
+    """
+
+    def __init__(
+        self,
+        program_rule: Callable[[str], ProcessRule],
+        application_rule: Callable[[str], ApplicationRule],
+    ) -> None:
+        self._program_rule = program_rule
+        self._application_rule = application_rule
+        self.applications: set[str] = set()
+        self.dependents: dict[str, list[str]] = {}
+        #: By application and namespec, the entries of each dependent.
+        self._entries: dict[str, dict[str, list[str]]] = {}
+        self._programs: dict[str, _Program] = {}
+        #: By application, its programs, grouped by `_importance` and by standing.
+        self._members: dict[str, dict[tuple[int, Standing], dict[str, None]]] = {}
+        self._awaited: dict[str, set[str]] = {}
+        self._depths: dict[str, int] = {}
+
+    def add_dependent(self, namespec: str) -> bool:
+        """Register the entries of a program; return whether it has any that were not known."""
+        application = _application_of(namespec)
+        entries = entries_of(namespec, self._program_rule(namespec))
+        if not entries or namespec in self._entries.get(application, ()):
+            return False
+        self._entries.setdefault(application, {})[namespec] = entries
+        for entry in entries:
+            self.dependents.setdefault(entry, []).append(namespec)
+            self.applications.add(_application_of(entry))
+        self._awaited.clear()
+        self._depths.clear()
+        return True
+
+    def put(self, namespec: str, replica: str, standing: Standing | None) -> dict[str, Standing]:
+        """Store the standing of a slot, or None if it does not exist.
+
+        Return the entries whose standing has changed, each with its previous standing.
+        """
+        program = self._programs.setdefault(namespec, _Program())
+        if program.slots.get(replica) is standing:
+            return {}
+        application = _application_of(namespec)
+        before = {
+            each: self.of(each) for each in (namespec, application) if each in self.dependents
+        }
+        members = self._members.setdefault(application, {})
+        importance = _importance(self._program_rule(namespec))
+        if (previous := program.standing) is not None:
+            del members[importance, previous][namespec]
+            if not members[importance, previous]:
+                del members[importance, previous]
+        if replica in program.slots:
+            program.counts[program.slots.pop(replica)] -= 1
+        if standing is not None:
+            program.slots[replica] = standing
+            program.counts[standing] += 1
+        if (current := program.standing) is not None:
+            members.setdefault((importance, current), {})[namespec] = None
+        return {entry: each for entry, each in before.items() if self.of(entry) is not each}
+
+    def of(self, entry: str) -> Standing:
+        """Return the best standing among a program's slots, or the worst in an application."""
+        if ":" not in entry:
+            return min(self._members.get(entry, ()), default=(0, Standing.DOWN))[1]
+        program = self._programs.get(entry)
+        return (program.standing if program is not None else None) or Standing.DOWN
+
+    def deciding(self, entry: str) -> Iterable[str]:
+        """Return the programs that give an entry its standing; none if no host has the entry."""
+        if ":" in entry:
+            return [entry] if entry in self._programs and self._programs[entry].slots else []
+        members = self._members.get(entry)
+        return members[min(members)] if members else []
+
+    def complete(self, slot: Slot) -> Slot:
+        """Return the slot of a dependent with its `unmet` entries and its `requires_depth`."""
+        name = slot.namespec
+        unmet = [
+            Unmet(entry, self._is_expected(name, entry))
+            for entry in entries_of(name, slot.rule)
+            if self.of(entry) is not Standing.MET
+        ]
+        return replace(slot, unmet=tuple(unmet), requires_depth=self.depth(name))
+
+    def depth(self, name: str) -> int:
+        """Return a number that is higher for a dependent than for anything that it requires.
+
+        For a program, this is how many programs of its application it requires, directly or not.
+        For an application, it is the same number for applications.
+        """
+        if name not in self._depths:
+            step = self._required_programs if ":" in name else self._required_applications
+            self._depths[name] = len(_reachable(name, step) - {name})
+        return self._depths[name]
+
+    def _required_programs(self, namespec: str) -> Iterator[str]:
+        prefix = _application_of(namespec) + ":"
+        entries = entries_of(namespec, self._program_rule(namespec))
+        return (entry for entry in entries if entry.startswith(prefix))
+
+    def _required_applications(self, application: str) -> Iterator[str]:
+        for entries in self._entries.get(application, {}).values():
+            yield from map(_application_of, entries)
+
+    def _is_expected(self, dependent: str, entry: str) -> bool:
+        """Return whether an entry is about to be met without the dependent having to start first.
+
+        Waiting for a start that a start sequence puts behind the dependent would be a deadlock.
+        The dependent is blocked instead, which lets that start proceed.
+        """
+        standing = self.of(entry)
+        if standing is not Standing.QUEUED:
+            return standing is Standing.STARTING
+        if entry not in self._awaited:
+            self._awaited[entry] = {
+                name
+                for each in _reachable(entry, self._entries_ahead)
+                for name in self._ahead(each)
+            }
+        return dependent not in self._awaited[entry]
+
+    def _entries_ahead(self, entry: str) -> Iterator[str]:
+        for name in self._ahead(entry):
+            yield from self._entries[_application_of(name)][name]
+
+    def _ahead(self, entry: str) -> Iterator[str]:
+        """Yield the dependents that are part of an entry, or come before it in a start sequence."""
+        application = _application_of(entry)
+        for name in self._entries.get(application, ()):
+            if entry in (name, application) or self._start_order(name) < self._start_order(entry):
+                yield name
+        sequence = self._application_rule(application).start_sequence
+        for other, names in self._entries.items():
+            if 0 < self._application_rule(other).start_sequence < sequence:
+                yield from names
+
+    def _start_order(self, namespec: str) -> float:
+        sequence = self._program_rule(namespec).start_sequence
+        return sequence if sequence > 0 else math.inf
+
+
+def resolve(
+    cluster: Cluster,
+    applications: Sequence[Application],
+    reconcile: Callable[[Cluster, Application], Result],
+) -> Sequence[Application]:
+    """Return a snapshot of all applications with the unmet entries that follow from its reports.
+
+    A snapshot does not show the processes of other applications than its managed ones, so entries
+    that name them keep their state.
+    """
+    rules = {slot.namespec: slot.rule for each in applications for slot in each.slots}
+    managed = {each.record.name: each.rule for each in applications if each.is_managed}
+    requirements = Requirements(
+        lambda name: rules.get(name) or ProcessRule(),
+        lambda name: managed.get(name) or ApplicationRule(),
+    )
+    for namespec in rules:
+        requirements.add_dependent(namespec)
+
+    def complete(slot: Slot) -> Slot:
+        if not slot.rule.requires:
+            return slot
+        completed = requirements.complete(slot)
+        unmet = [each for each in completed.unmet if _application_of(each.entry) in managed]
+        unmet += (each for each in slot.unmet if _application_of(each.entry) not in managed)
+        return replace(completed, unmet=tuple(unmet))
+
+    for _ in range(PASSES_MAX if requirements.dependents else 0):
+        for application in applications:
+            if application.record.name in requirements.applications:
+                for outcome in reconcile(cluster, application).outcomes:
+                    standing = slot_standing(cluster, outcome, _reported(cluster, outcome.slot))
+                    requirements.put(outcome.slot.namespec, outcome.slot.replica, standing)
+        before = list(applications)
+        applications = [replace(each, slots=tuple(map(complete, each.slots))) for each in before]
+        if applications == before:
+            break
+    return applications
+
+
+def _reported(cluster: Cluster, slot: Slot) -> dict[str, Standing]:
+    return {
+        host: process_standing(
+            cluster.host(host).state, run.health, is_running=run.phase is Phase.RUNNING
+        )
+        for host, report in slot.reports.items()
+        if (run := report.run) is not None and run.phase in ACTIVE_PHASES
+    }
+
+
+def _importance(rule: ProcessRule) -> int:
+    """Return 0 for a required program, 1 for another sequenced one, and otherwise 2.
+
+    Only the programs with the lowest value in an application decide whether it is met.
+    """
+    return 0 if rule.required else 1 if rule.start_sequence > 0 else 2
+
+
+def _reachable(start: str, step: Callable[[str], Iterable[str]]) -> set[str]:
+    """Return `start`, and all names to which `step` leads from there in any number of steps."""
+    found = {start}
+    pending = [start]
+    while pending:
+        new = set(step(pending.pop())) - found
+        found |= new
+        pending += new
+    return found
+
+
+def _application_of(entry: str) -> str:
+    return entry.partition(":")[0]

@@ -1,0 +1,114 @@
+"""Commands that wait for a start finish at READY, and fail at LATE."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.core.dry_run import try_request
+from supvisors.core.inputs import DirectCommand
+from supvisors.core.messages import Request, RequestAction
+from supvisors.model import Check, CheckKind, ProcessRule
+from supvisors.model import ProcessState as S
+from supvisors.runs import CheckOutcome
+from tests.core.executing import ExecutingCluster
+
+CHECK = Check(CheckKind.TCP, "127.0.0.1:5432")
+DB = ProcessRule(required=True, start_sequence=1, readiness=CHECK)
+WEB = ProcessRule(start_sequence=2)
+
+
+def checked(cluster: ExecutingCluster, name: str, host: str, outcome: CheckOutcome) -> None:
+    """Report the result of a check, as the agent of a host does."""
+    tap = cluster.nodes[host].tap
+    run = tap.runs.run(name)
+    assert run is not None
+    tap.runs.record_check(name, run.execution_id, outcome, "connection refused")
+    record = tap.changed_reports()
+    assert record is not None
+    cluster.handle_input(host, record)
+    cluster.seconds(1)
+
+
+def started(**rules: ProcessRule) -> ExecutingCluster:
+    named = {f"shop:{name}": rule for name, rule in rules.items()}
+    cluster = ExecutingCluster("alpha", "beta", "gamma", rules=named)
+    cluster.seconds(2)
+    return cluster
+
+
+def test_why_and_plans_name_the_check_that_a_start_sequence_waits_for() -> None:
+    cluster = started(db=DB, web=WEB)
+    checked(cluster, "shop:db", "alpha", CheckOutcome.PENDING)
+    assert cluster.commands() == ["start shop:db at alpha"]
+    why = cluster.nodes["beta"].core.why("shop:db")
+    assert why is not None
+    for text in (why.slots[0].text, cluster.view("beta").plans[0].why):
+        assert "tcp 127.0.0.1:5432 (connection refused)" in text
+    checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
+    assert cluster.commands() == ["start shop:web at alpha"]
+
+
+@pytest.mark.parametrize("outcome", [CheckOutcome.PASSED, CheckOutcome.LATE])
+@pytest.mark.parametrize("action", ["start_process", "restart_process", None])
+def test_start_waits_for_the_result_of_the_check(
+    action: RequestAction | None, outcome: CheckOutcome
+) -> None:
+    cluster = started(db=replace(DB, start_sequence=0, addresses=("beta", "gamma")))
+    if action is None:
+        cluster.handle_input("beta", DirectCommand(1, ("shop:db",)))
+    else:
+        cluster.request("beta", action, "shop:db")
+    cluster.seconds(3)
+    assert cluster.responses("beta") == []
+    checked(cluster, "shop:db", "beta", outcome)
+    (response,) = cluster.responses("beta")
+    if outcome is CheckOutcome.PASSED:
+        assert response.fault == ""
+    else:
+        assert response.fault == "ABNORMAL_TERMINATION"
+        assert "shop:db" in response.text
+        assert "readiness check tcp 127.0.0.1:5432 did not pass within 60 s" in response.text
+    assert cluster.commands() == ["start shop:db at beta"]
+
+
+def test_new_master_does_not_resume_a_rolling_restart_that_ended_at_a_late_replica() -> None:
+    cluster = started(web=replace(DB, single=False, addresses=("beta", "gamma")))
+    for host in ("beta", "gamma"):
+        checked(cluster, "shop:web", host, CheckOutcome.PASSED)
+    cluster.commands()
+    cluster.request("gamma", "rolling_restart", "shop:web")
+    cluster.seconds(2)
+    checked(cluster, "shop:web", "beta", CheckOutcome.LATE)
+    assert [each.fault for each in cluster.responses("gamma")] == ["ABNORMAL_TERMINATION"]
+    cluster.nodes["alpha"].is_up = False
+    checked(cluster, "shop:web", "beta", CheckOutcome.PASSED)
+    cluster.seconds(15)
+    assert cluster.view("gamma").master in ("beta", "gamma")
+    assert cluster.commands() == ["stop shop:web at beta", "start shop:web at beta"]
+
+
+def test_master_does_not_interfere_with_a_liveness_restart() -> None:
+    cluster = started(db=replace(DB, liveness=CHECK), web=WEB)
+    checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
+    cluster.commands()
+    checked(cluster, "shop:db", "alpha", CheckOutcome.FAILED)
+    runs = cluster.nodes["alpha"].tap.runs
+    run = runs.run("shop:db")
+    assert run is not None
+    assert runs.restart_unhealthy("shop:db", run.execution_id)
+    for state in (S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING):
+        cluster.report_states("shop:db", "alpha", state)
+        cluster.seconds(2)
+        assert cluster.view("beta").plans == cluster.view("beta").intents == ()
+    assert cluster.commands() == []
+    assert cluster.where("shop:db") == ["alpha"]
+
+
+def test_dry_run_assumes_that_a_pending_check_passes() -> None:
+    cluster = started(db=DB, web=replace(WEB, start_sequence=0))
+    core = cluster.nodes["alpha"].core
+    outcome = try_request(core.view(), core.snapshot, Request("start_process", ("shop:web",)))
+    assert [(each.action, each.namespec) for each in outcome.commands] == [("start", "shop:web")]
+    assert outcome.problems == ()
