@@ -416,6 +416,11 @@ class ApplicationRule:
         """The effective stop sequence, which defaults to the start sequence."""
         return self.start_sequence if self.stop_sequence is None else self.stop_sequence
 
+    @property
+    def is_colocated(self) -> bool:
+        """Whether all its processes must run on one host or one node."""
+        return self.distribution is not Distribution.ALL_INSTANCES
+
 
 @dataclass(frozen=True, slots=True)
 class ProcessRule:

@@ -18,6 +18,7 @@ from supvisors.core.outputs import Output
 from supvisors.dump import read_dump
 from supvisors.model import (
     ApplicationRule,
+    Distribution,
     ProcessRule,
     ProcessState,
     RunningFailureStrategy,
@@ -70,7 +71,7 @@ def random_rules(chance: random.Random) -> dict[str, ProcessRule]:
             wait_exit=number == 0,
             single=number != 1,
             expected_loading=chance.choice((0, 20, 40)),
-            running_failure_strategy=chance.choice(list(RunningFailureStrategy)[:4]),
+            running_failure_strategy=chance.choice(list(RunningFailureStrategy)),
         )
         for number in range(8)
     }
@@ -87,7 +88,10 @@ def test_dry_run_predicts_the_effect_of_commands_and_host_losses(seed: int) -> N
     chance = random.Random(seed)
     rules = random_rules(chance)
     applications = {"shop": ApplicationRule(0)}
-    policy = Policy(chance.choice(list(StartingStrategy)[:3]))
+    if seed % 4 == 3:
+        applications = {"shop": ApplicationRule(0, distribution=Distribution.SINGLE_INSTANCE)}
+        rules = {n: replace(rule, single=True, expected_loading=10) for n, rule in rules.items()}
+    policy = Policy(chance.choice([each for each in StartingStrategy if each != "LOCAL"]))
     cluster = ManagedCluster(
         rules, applications, peers=PEERS, policy=policy, quorum=chance.choice((1, 1, 3))
     )

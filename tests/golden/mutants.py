@@ -14,7 +14,7 @@ from supvisors.core import reconciler
 from tests.golden.steps import Reconcile
 
 #: Each module imports only earlier ones.
-MODULES = ("placement", "observe", "status", "rounds", "reconcile")
+MODULES = ("placement", "observe", "status", "homes", "cluster_end", "rounds", "reconcile")
 
 
 class StaleMutantError(Exception):
@@ -528,7 +528,7 @@ MUTANTS = (
     Mutant(
         "status",
         "update_removes_last_group",
-        "if not obstacles and cluster",
+        "if not slot.candidates and cluster",
         "if False and cluster",
     ),
     Mutant("status", "replica_lost", "if slot.replica and (not", "if False and (not"),
@@ -620,11 +620,59 @@ MUTANTS = (
         "if False:",
     ),
     Mutant("placement", "placement_less_loaded", "sign = 1 if", "sign = -1 if"),
+    Mutant("placement", "placement_less_loaded_node", "if strategy in _BY_NODE:", "if False:"),
+    Mutant("placement", "placement_most_loaded_node", "sign * loadings[each]", "loadings[each]"),
+    Mutant("placement", "local_requested", "if cause.kind in _REQUESTS:", "if False:"),
+    Mutant("placement", "local_recovery", "if cause.kind in _RECOVERIES and", "if False and"),
+    Mutant("placement", "colocated_home_full", "if slot.home is not None and", "if False and"),
+    Mutant("placement", "colocated_node", "name == slot.reserved_on or ", ""),
+    Mutant(
+        "homes", "colocated_start", "or _is_sequenced(slot)]", "and slot.rule.start_sequence < 2]"
+    ),
+    Mutant("homes", "colocated_start", "if has_begun and is_waiting", "if False and is_waiting"),
+    Mutant(
+        "homes",
+        "colocated_waits_for_earlier_application",
+        "if has_begun and is_waiting",
+        "if is_waiting",
+    ),
+    Mutant("homes", "colocated_late_host", "in (ready, places)", "in (ready,)"),
+    Mutant("homes", "colocated_start_failed", "run.phase is Phase.START_FAILED and", "False and"),
+    Mutant("homes", "colocated_new_start", "and run.generation >= latest", ""),
+    Mutant(
+        "homes", "colocated_job_repeats", '"" if layout is None else record.home', "record.home"
+    ),
+    Mutant(
+        "homes", "colocated_job_repeats", "job.address) not in places", "job.address) in places"
+    ),
+    Mutant("homes", "colocated_restart", "preferred.append(application.record.home)", "pass"),
+    Mutant(
+        "homes",
+        "colocated_split",
+        "(*_addresses(slots), *sorted(hosts))",
+        "sorted(hosts, reverse=True)",
+    ),
+    Mutant("homes", "colocated_node", ", (by_size, StartingStrategy.CONFIG))", ",)"),
+    Mutant("homes", "colocated_node_less_loaded", "_BY_NODE.get(strategy, strategy)", "strategy"),
+    Mutant("homes", "colocated_drain", "if live and all(", "if False and all("),
+    Mutant("homes", "colocated_drain_waits", " or application.moving_application", ""),
+    Mutant("homes", "colocated_drain_disabled", "if slot.desired.is_disabled:", "if False:"),
+    Mutant("homes", "colocated_move", "[move.address for move in moves]", "[]"),
+    Mutant("cluster_end", "crash_ends_cluster", "or not is_recorded", "or True"),
+    Mutant("cluster_end", "crash_does_not_end_cluster", "and run.address in slot.candidates", ""),
+    Mutant("cluster_end", "crash_does_not_end_cluster", "and not slot.rule.wait_exit", ""),
+    Mutant("cluster_end", "crash_does_not_end_cluster", "is Reason.CRASHED", "is not Reason.NONE"),
+    Mutant(
+        "cluster_end",
+        "crash_does_not_end_cluster",
+        "if run.incarnation != cluster",
+        "if False and cluster",
+    ),
     Mutant(
         "placement",
         "unreported_manual_start_on_full_host",
-        "(None, Obstacle.OVERLOADED)",
-        "(None,)",
+        "(None, Obstacle.OVERLOADED,",
+        "(None,",
     ),
     Mutant(
         "placement",
@@ -691,7 +739,7 @@ MUTANTS = (
         "if False)",
     ),
     Mutant("rounds", "host_lost_restart_application", "is Reason.APPLICATION_RESTARTS", "is None"),
-    Mutant("rounds", "host_returns_continue", "    if is_down:", "    if True:"),
+    Mutant("rounds", "host_returns_continue", "halt is None and is_down and", "halt is None and"),
     Mutant(
         "rounds",
         "update_manually_started_program",
@@ -882,7 +930,7 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "placement_less_loaded",
-        "loading = host.loading + slot.rule.expected_loading",
+        "loading = host.loading + (0 if is_reserved else slot.rule.expected_loading)",
         "loading = host.loading",
     ),
     Mutant(

@@ -64,7 +64,7 @@ def recount(cluster: Cluster, before: list[Slot], after: list[Slot]) -> Cluster:
         for slot in slots:
             planned = {run.address for run in slot.live_runs if run.phase is Phase.PENDING}
             alive = {name for name, each in slot.reports.items() if each.run and each.run.is_alive}
-            for name in (planned | alive) & hosts.keys():
+            for name in (planned | alive | {slot.reserved_on}) & hosts.keys():
                 host = hosts[name]
                 change = sign * (name in planned)
                 pending += change
@@ -138,12 +138,15 @@ def _changes(dump: Dump, results: list[Result], statuses: dict[str, str]) -> Ite
         if result.record != application.record:
             written = _differences(application.record, result.record)
             yield f"  {result.record.name}: write {written}"
+        yield from (f"  the cluster ends because {_text(cause)}" for cause in result.endings)
         for slot, outcome in zip(application.slots, result.outcomes, strict=True):
             name = f"{slot.namespec}@{slot.replica}" if slot.replica else slot.namespec
             parts = []
             assignment = outcome.slot.assignment
             if assignment is not None and assignment != slot.assignment:
                 parts.append(f"write {_written(slot.assignment, assignment)}")
+            if outcome.slot.reserved_on not in ("", slot.reserved_on):
+                parts.append(f"reserve {outcome.slot.reserved_on}")
             parts += [f"send {each.action} {_name(each.run)}" for each in outcome.commands]
             status = _status(outcome.status)
             if statuses.get(name) != status:

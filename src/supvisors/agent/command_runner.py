@@ -12,7 +12,7 @@ from supvisors.agent import handlers
 from supvisors.agent.forked import ForkedWorker
 from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role, redact
-from supvisors.core.inputs import Input, RemoteQuery, RequestId
+from supvisors.core.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.storage.saved_records import SavedRecords
 
@@ -36,6 +36,7 @@ class Invocation:
         by: the name of the caller, or '' if it is unknown.
         role: decides which parts of the result the caller may see. The interface that received
             the call has already checked that the caller may run the command.
+        console: the member that has relayed the call, or '' for a local caller.
     """
 
     request: RequestId
@@ -44,6 +45,7 @@ class Invocation:
     send: Reply
     by: str = ""
     role: Role = Role.WATCH
+    console: str = ""
 
     def reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
         """Send the result or fault to the caller, hiding the parts that its role may not see."""
@@ -77,8 +79,11 @@ class CommandRunner:
 
     def run(self, call: Invocation) -> None:
         """Start a command. Its reply is sent exactly once, now or later."""
+        context = self._context()
+        if call.console:
+            context = replace(context, console=call.console)
         try:
-            result = handlers.perform(self._context(), call.method, call.params)
+            result = handlers.perform(context, call.method, call.params)
         except handlers.CommandRejectedError as error:
             call.reply(fault=error.fault, text=error.text)
             return
@@ -104,6 +109,9 @@ class CommandRunner:
         """Pass a long-running command to the core, and keep the call open until it completes."""
         self._waiting[call.request] = command, call.reply
         core_input = command.make_input(call.request)
+        if call.console and isinstance(core_input, MasterRequest):
+            wanted = replace(core_input.wanted, console=call.console)
+            core_input = replace(core_input, wanted=wanted)
         self._handle_input(
             core_input if isinstance(core_input, RemoteQuery) else replace(core_input, by=call.by)
         )

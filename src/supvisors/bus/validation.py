@@ -44,7 +44,9 @@ from supvisors.core.messages import (
 )
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.records import (
+    ApplicationRecord,
     Assignment,
+    ClusterRecord,
     DesiredState,
     DirectorRecord,
     HostRecord,
@@ -186,7 +188,8 @@ def check_heartbeat(heartbeat: Heartbeat) -> None:
         check_range(fence.generation)
         check_names("the name of a fenced host", fence.address)
     if heartbeat.ending is not None:
-        check_names("the request ID of a shutdown or restart", heartbeat.ending.cause.request)
+        cause = heartbeat.ending.cause
+        check_names("the request ID of a shutdown or restart", cause.request or cause.strategy)
         check_range(heartbeat.ending.cause.timestamp, heartbeat.ending.cause.at_a_time)
     for absence in heartbeat.absences:
         check_range(absence.stamp)
@@ -258,7 +261,7 @@ def _check_run_command(call: Call) -> None:
 def _check_request(request: Request) -> None:
     """Validate an operator's request."""
     check_range(request.at_a_time)
-    check_names("a name in a request", *request.names)
+    check_names("a name in a request", *request.names, request.console or "none")
     expected_count = _NAME_COUNTS.get(request.action, 0)
     if len(request.names) != expected_count and not (expected_count < 0 and request.names):
         raise InvalidValueError(
@@ -468,6 +471,10 @@ def _check_table_record(record: TableRecord) -> None:
                 check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
         case DesiredState():
             check_range(record.timestamp)
+        case ApplicationRecord():
+            check_texts(record.home)
+        case ClusterRecord():
+            check_range(record.restarted_ns)
         case DirectorRecord():
             _check_directors(record)
         case RulesRecord():

@@ -39,7 +39,7 @@ SnapshotSource = Callable[[Request | None], tuple[Cluster, Sequence[Application]
 
 _REQUEST_ID: Final = "dry-run"
 #: The reasons that a change in another application can remove.
-_OBSTACLES: Final = (Reason.NO_HOST_FITS, Reason.REQUIREMENT)
+_OBSTACLES: Final = (Reason.NO_HOST_FITS, Reason.REQUIREMENT, Reason.OTHER_DISABLED)
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
 _UNTHROTTLED: Final = -(2**62)
 #: No program crashes or fails to start in a dry run, so these failures have happened before it.
@@ -86,7 +86,8 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
         cluster = replace(cluster, conciliation_strategy=ConciliationStrategy(request.strategy))
         simulation = _Simulation(cluster, applications)
         return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
-    simulation = _Simulation(*snapshot(replace(request, by=_REQUEST_ID)))
+    request = replace(request, by=_REQUEST_ID, console=request.console or view.local)
+    simulation = _Simulation(*snapshot(request))
     if request.action == "stop_process":
         return _stop_at_once(view, request)
     if (
@@ -154,7 +155,8 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
         return is_lost or (status.cause.address == host and status.reason not in _NEVER_SIMULATED)
 
     simulation = _Simulation(cluster, [_without(only_there, each) for each in applications])
-    simulation.hosts[host] = Host(HostState.LOST, cluster.host(host).incarnation)
+    before = cluster.host(host)
+    simulation.hosts[host] = Host(HostState.LOST, before.incarnation, node=before.node)
     delays = [
         f"{slot.namespec}: a failover would wait until its lease has expired, because self_fence "
         f"is {run.self_fence_s} s"
@@ -322,11 +324,11 @@ class _Simulation:
                 and (run := _after_success(slot, report.run)) is not report.run
             ):
                 reports[host] = replace(report, run=run)
-        if reports == slot.reports:
+        if reports == slot.reports and slot.reserved_on == before.reserved_on:
             return slot
         slot = replace(slot, reports=reports)
-        for sign, hosts in ((-1, self._hosts_of(before)), (1, self._hosts_of(slot))):
-            for host in hosts:
+        for sign, each in ((-1, before), (1, slot)):
+            for host in {*self._hosts_of(each), each.reserved_on} & self.hosts.keys():
                 loading = self.hosts[host].loading + sign * slot.rule.expected_loading
                 self.hosts[host] = replace(self.hosts[host], loading=loading)
         return slot

@@ -510,6 +510,7 @@ class Request:
         operator: the name that the operator gave, if any.
         rules: for `apply_rules`, the new rules without their timestamp.
         backup: for `restore`.
+        console: the member at which the operator gave the command, if a director relays it.
     """
 
     action: RequestAction
@@ -523,6 +524,7 @@ class Request:
     operator: str = ""
     rules: RulesRecord | None = None
     backup: Backup | None = None
+    console: str = ""
 
     @property
     def is_large(self) -> bool:

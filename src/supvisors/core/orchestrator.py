@@ -35,7 +35,7 @@ from supvisors.core.orchestration.requests import (
 )
 from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.slots import Slots, application_of
-from supvisors.core.orchestration.system_stop import SystemStop
+from supvisors.core.orchestration.system_stop import SystemStop, ending_after
 from supvisors.core.orchestration.views import Views
 from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.reconciler.model import Application, Cluster
@@ -440,17 +440,24 @@ class Orchestrator:
         self.slots.elected_s = self._leases.elected_s
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         acts = leads and may_act and self._table.is_writable and self._take_over()
-        ending = self.ending.cause if self.ending is not None else None
-        if acts != self.reconciler.may_act or ending != self.slots.ending:
-            self.reconciler.may_act = acts
-            self.slots.ending = ending
-            self._sender.clear()
-            self.reconciler.mark_all()
-        self._reconcile()
+        self._reconcile_as(may_act=acts)
+        if self.ending is not None and self.slots.ending is None:
+            # A crash has just ended the cluster, which overrides the commands of the first call.
+            self._reconcile_as(may_act=acts)
         self._sender.send()
         is_current = self._leadership.master is not None and self._table.is_current
         self.views.advance(is_current=is_current, is_tick=is_tick)
         return self._next_state(state) if leads else None
+
+    def _reconcile_as(self, *, may_act: bool) -> None:
+        """Reconcile; evaluate everything after a change of this host's role or of `ending`."""
+        ending = self.ending.cause if self.ending is not None else None
+        if may_act != self.reconciler.may_act or ending != self.slots.ending:
+            self.reconciler.may_act = may_act
+            self.slots.ending = ending
+            self._sender.clear()
+            self.reconciler.mark_all()
+        self._reconcile()
 
     def _reconcile(self, conciliation: ConciliationStrategy | None = None) -> None:
         self._collect_changes()
@@ -460,6 +467,8 @@ class Orchestrator:
             self.views.update(changed)
         if self.reconciler.requirements.take_liveness_news():
             self.desired.version += 1  # members fetch the unmet entries with the desired state
+        if (crashes := self.reconciler.take_endings()) and self.ending is None:
+            self.ending = ending_after(crashes, self._shared, self._table)
 
     def _own_epoch(self) -> Vote | None:
         return self._leadership.vote if self._leadership.leads else None

@@ -57,6 +57,7 @@ class CauseKind(StrEnum):
     FAILURE_STOPS_APPLICATION = "failure_stops_application"
     START_FAILURE_STOPS_APPLICATION = "start_failure_stops_application"
     UPDATE_RESTARTS_APPLICATION = "update_restarts_application"
+    HOME_CHANGED = "home_changed"
     CONFLICT = "conflict"
 
 
@@ -72,9 +73,11 @@ class Cause:
         operator: the name that the operator gave, if any.
         subject: the application or processes that a command named, or the process that failed.
         address: the host that was named, drained or lost, or on which the event happened.
-        strategy: the name of the starting or conciliation strategy, if one was chosen.
+        strategy: the name of the starting or conciliation strategy, if one was chosen, or of the
+            failure strategy that ends the cluster.
         at_a_time: for a rolling restart, how many slots may be down at once, otherwise 0.
         arguments: the extra arguments; used only in `DesiredState.arguments`.
+        console: the member at which the operator gave the command, if a director relayed it.
     """
 
     timestamp: int = 0
@@ -86,6 +89,12 @@ class Cause:
     strategy: str = ""
     at_a_time: int = 0
     arguments: str = ""
+    console: str = ""
+
+    @property
+    def issued_at(self) -> str:
+        """The host at which the operator gave the command, or '' for an event."""
+        return self.console or self.request.rpartition("#")[0]
 
 
 NO_CAUSE: Final = Cause()
@@ -249,7 +258,7 @@ class Assignment:
 
 @dataclass(frozen=True, slots=True)
 class ApplicationRecord:
-    """The master's count of the automatic restarts of a whole application.
+    """The master's count of the automatic restarts of a whole application, and its home.
 
     Attributes:
         round, cause: the number of the latest such restart, called a round, and its cause. It
@@ -257,6 +266,7 @@ class ApplicationRecord:
         retry_round, retry_cause: the last round that also starts the programs that had failed.
             An ordered failover does not.
         cold_starts: the value of `ClusterRecord.cold_starts` that has been handled.
+        home: the host or node on which a colocated application runs or last ran, otherwise ''.
     """
 
     name: str
@@ -265,6 +275,7 @@ class ApplicationRecord:
     retry_round: int = 0
     retry_cause: Cause = NO_CAUSE
     cold_starts: int = 0
+    home: str = ""
 
     @property
     def key(self) -> Key:
@@ -329,10 +340,12 @@ class ClusterRecord:
         cold_starts: how often the supervisords of all directors were down together.
         created_ns: when the first master of this table took over, in POSIX ns. It identifies the
             cluster in backups.
+        restarted_ns: when the failure strategy RESTART last restarted the cluster, in POSIX ns.
     """
 
     cold_starts: int = 0
     created_ns: int = 0
+    restarted_ns: int = 0
 
     @property
     def key(self) -> Key:

@@ -119,6 +119,7 @@ class CommandContext:
         stream: the identity of this agent's event stream.
         cluster: this agent's topology, role and NATS server; empty in a mesh.
         preview_removal: returns, for each given host, whether it can be removed safely.
+        console: the member that has relayed the call, or '' for a local caller.
     """
 
     make_view: Callable[[], ClusterView]
@@ -135,6 +136,7 @@ class CommandContext:
     rules_checker: RulesChecker | None = None
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
     backups: BackupFiles | None = None
+    console: str = ""
 
     @cached_property
     def view(self) -> ClusterView:

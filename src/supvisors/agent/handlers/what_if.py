@@ -6,6 +6,7 @@ A dry run is rejected in the same cases as the real command.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 from supvisors.agent.handlers import administration, control, lookup
@@ -108,8 +109,9 @@ def _dry_run(context: CommandContext, command: Callable[..., Deferred]) -> Compu
 def _simulate(context: CommandContext, command: Deferred) -> object:
     request = command.make_input(0)
     assert isinstance(request, MasterRequest), "only requests to the master have dry runs"
+    wanted = replace(request.wanted, console=context.console)
     try:
-        return _body(context, try_request(context.view, context.snapshot, request.wanted))
+        return _body(context, try_request(context.view, context.snapshot, wanted))
     except RequestRejectedError as rejected:
         raise CommandRejectedError(rejected.fault, str(rejected)) from None
 

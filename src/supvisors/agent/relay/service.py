@@ -289,7 +289,9 @@ class RelayService:
             by = f"{printable(request.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
             # A console filters the result again, for the role of its own caller.
             role = Role.ADMIN if member in self._consoles and is_admitted else Role.WATCH
-            call = Invocation(secrets.token_hex(5), request.method, request.params, reply, by, role)
+            call = Invocation(
+                secrets.token_hex(5), request.method, request.params, reply, by, role, member
+            )
             if spec.is_mutating:
                 self._write_log(
                     LogEntry("command received from a member", command_log_fields(call))

@@ -26,8 +26,8 @@ class StateTrigger(Enum):
     AGENT_LEFT = "the agent was asked to exit"
     CONFLICTS = "a process runs on more hosts than its rule allows"
     CONFLICTS_OVER = "all conflicts are resolved"
-    RESTART_ORDERED = "an operator requested a restart of the cluster"
-    SHUTDOWN_ORDERED = "an operator requested a shutdown of the cluster"
+    RESTART_ORDERED = "a restart of the cluster was requested"
+    SHUTDOWN_ORDERED = "a shutdown of the cluster was requested"
     CALLED_OFF = "a new master took over, which cancelled the restart or shutdown"
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
+from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES, RESTART_INTERVAL_S
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
@@ -29,6 +30,7 @@ from supvisors.model import (
     BY_COMMAND,
     ConciliationStrategy,
     ProcessRule,
+    RunningFailureStrategy,
 )
 from supvisors.runs import Phase, Run
 
@@ -55,6 +57,7 @@ _EVENTS: Final[Mapping[CauseKind, str]] = {
     CauseKind.FAILURE_STOPS_APPLICATION: "STOP_APPLICATION: {subject} failed on {address}",
     CauseKind.START_FAILURE_STOPS_APPLICATION: "STOP: {subject} could not be started",
     CauseKind.UPDATE_RESTARTS_APPLICATION: "automatic start after an update on {address}",
+    CauseKind.HOME_CHANGED: "automatic start after the application left {address}",
     CauseKind.CONFLICT: "{strategy}: {subject} ran on several hosts",
 }
 
@@ -102,6 +105,11 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "it keeps running on {host} despite '{cause}', because {no_host}",
         _PLACES,
     ),
+    (State.READY, Reason.OTHER_DISABLED): (
+        "it keeps running on {host} despite '{cause}', because its application moves only as a "
+        "whole, and {subject} is disabled",
+        "run 'supvisors enable {subject}'",
+    ),
     (State.READY, Reason.ROLLING_RESTART_FAILED): (
         "it was not restarted, because the rolling restart could not start {subject}",
         "fix {subject}, then repeat the rolling restart",
@@ -116,6 +124,10 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         _WHY,
     ),
     (State.OUTDATED, Reason.NONE): ("it runs on {host} until its turn comes ({cause})", ""),
+    (State.OUTDATED, Reason.APPLICATION_MOVES): (
+        "it runs on {host} until its whole application moves ({cause})",
+        "",
+    ),
     (State.OUTDATED, Reason.HOST_UNREACHABLE): (
         "it keeps running on {host} until {subject} reports ({cause})",
         _AGENT,
@@ -208,6 +220,8 @@ def describe(cause: Cause, name: str = "") -> str:
     if cause.kind in _EVENTS and not cause.request:
         text = _EVENTS[cause.kind]
         return text.format(subject=cause.subject, address=cause.address, strategy=cause.strategy)
+    if cause.kind is CauseKind.CLUSTER_END and cause.strategy in CLUSTER_STRATEGIES:
+        return f"{cause.strategy}: {cause.subject} failed on {cause.address}"
     operator = f"operator {cause.request}".rstrip()
     if cause.operator:
         operator += f" ({cause.operator})"
@@ -240,14 +254,18 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     deadline_s = fenced_s(cluster, run) if run is not None else None
     failed_hosts = failed_hosts_of(outcome)
     reported = slot.reported(slot.run) if slot.run is not None else None
-    is_placement = status.reason is Reason.NO_HOST_FITS
+    unplaced = ""
+    if status.reason is Reason.NO_HOST_FITS and status.subject:
+        unplaced = no_local_host(cluster, slot, status.subject)
+    elif status.reason is Reason.NO_HOST_FITS:
+        unplaced = no_host(cluster, slot, failed_hosts)
     text = text.format(
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
         policy=failure_policy(slot.rule),
         not_automatic=_why_not_automatic(slot.rule),
-        no_host=no_host(cluster, slot, failed_hosts) if is_placement else "",
+        no_host=unplaced,
         failures=_start_errors(slot, failed_hosts[:HOSTS_MAX]),
         self_fence=run.self_fence_s if run is not None else 0,
         countdown=f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else "",
@@ -390,6 +408,12 @@ def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) ->
     return f"no host can run it: {listed}"
 
 
+def no_local_host(cluster: Cluster, slot: Slot, host: str) -> str:
+    """Return why a program cannot start on the only host that the strategy LOCAL allows."""
+    why = why_not(cluster, slot, host) or "cannot run it"
+    return f"the starting strategy LOCAL allows only {host}, which {why}"
+
+
 def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[str] = ()) -> str:
     """Return why a program cannot start on a host, or '' if it can.
 
@@ -411,6 +435,13 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
         return "does not have the program"
     if found is Obstacle.OVERLOADED:
         return f"is loaded with {known.loading} %, and {slot.rule.expected_loading} % more is asked"
+    if found is Obstacle.NOT_HOME and slot.home:
+        return f"is not the home of its colocated application, which is {', '.join(slot.home)}"
+    if found is Obstacle.NOT_HOME:
+        return (
+            f"cannot take its whole colocated application: it lacks one of the programs, or room "
+            f"for all of them (its loading is {known.loading} %)"
+        )
     return ""
 
 
@@ -449,7 +480,12 @@ def failure_policy(rule: ProcessRule) -> str:
     """Return a "because ..." phrase that cites the rule for what follows a program's failure."""
     if rule.wait_exit:
         return "because wait_exit is set"
-    return f"because {_option('running_failure_strategy', rule)}"
+    text = f"because {_option('running_failure_strategy', rule)}"
+    if rule.running_failure_strategy in CLUSTER_STRATEGIES:
+        text += ", which acts only on a crash on a host that the rule allows"
+    if rule.running_failure_strategy is RunningFailureStrategy.RESTART:
+        text += f", and restarts the cluster at most once in {RESTART_INTERVAL_S // 60} minutes"
+    return text
 
 
 def _why_not_automatic(rule: ProcessRule) -> str:

@@ -75,6 +75,7 @@ class Hosts:
             and address.liveness.relay is None
             and not address.is_leaving
         )
+        entry = self._coordinator.roster.get(name)
         host = Host(
             state,
             address.stream.boot or "",
@@ -84,6 +85,7 @@ class Hosts:
             loading=before.loading,
             pending=before.pending,
             renewed_s=0.0 if state is HostState.REPORTING else self.renewed_s.get(name, 0.0),
+            node=entry.host if entry is not None and entry.host != name else "",
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(address, not is_stable)

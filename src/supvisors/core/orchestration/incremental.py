@@ -29,6 +29,7 @@ from supvisors.core.reconciler.model import (
     HostState,
     Outcome,
     Reason,
+    Result,
     Slot,
     State,
     Status,
@@ -38,7 +39,7 @@ from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
 from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.reconciler.rounds import EVACUATIONS
-from supvisors.core.records import Assignment, DesiredState, Key, RunRecord
+from supvisors.core.records import Assignment, Cause, DesiredState, Key, RunRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.model import ConciliationStrategy
@@ -111,6 +112,11 @@ class Reconciler:
         self._placed_by_load: defaultdict[int, set[Key]] = defaultdict(set)
         #: By application, its start sequence, if an earlier one would hold it up by starting.
         self._not_held_up: dict[str, int] = {}
+        #: By host, the loading that is reserved for the programs of colocated applications.
+        self._reserved: Counter[str] = Counter()
+        #: The colocated applications whose status can change with the loading of any host.
+        self._unplaced: dict[str, None] = {}
+        self._endings: list[Cause] = []
         self._changed: dict[Key, Outcome] = {}
         self.may_act = False
         self.requirements = RequirementTracker(shared, slots, self.of_application)
@@ -151,9 +157,17 @@ class Reconciler:
         keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]
         name = application_of(namespec)
         sampled = [outcome.slot.key for outcome in self.samples(name)]
+        if self._slots.application_rule(name).is_colocated:
+            keys = sorted(outcome.slot.key for outcome in self.of_application(name))
         application = self.application(name, dict.fromkeys([*keys, *sampled]))
         outcomes = reconcile(self._slots.cluster(may_act=False), application).outcomes
         return [outcome for outcome in outcomes if outcome.slot.namespec == namespec]
+
+    def take_endings(self) -> list[Cause]:
+        """Return and forget the crashes for which the cluster must shut down or restart."""
+        endings = self._endings
+        self._endings = []
+        return endings
 
     @property
     def applications(self) -> list[str]:
@@ -265,8 +279,10 @@ class Reconciler:
         pending = self._pending.get(name, {})
         processes = filter(None, (self._processes.find(namespec) for _, namespec, _ in pending))
         loading = sum(p.rule.expected_loading for p in processes if not p.is_alive_at(address))
-        before = self._hosts.set_load(address, len(pending), loading)
+        before = self._hosts.set_load(address, len(pending), loading + self._reserved[name])
         low, high = sorted((before, self._hosts.get(name).loading))
+        for application in self._unplaced if low < high else ():
+            self._enqueue(application)
         for needed, keys in self._placed_by_load.items():
             if low + needed <= LOADING_MAX < high + needed:
                 for process in self._processes.known_to(address):
@@ -391,7 +407,7 @@ class Reconciler:
             self._store(group, key, None)
         group.dirty = {}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
-        sampled = self._sample(group, dirty, room=PENDING_MAX - cluster.pending)
+        sampled = self._sample(name, dirty, room=PENDING_MAX - cluster.pending)
         if conciliation is not None:
             cluster = replace(cluster, conciliation_strategy=conciliation)
         application = self.application(name, sorted([*dirty, *sampled]))
@@ -402,6 +418,7 @@ class Reconciler:
             result = reconcile(cluster, application)
             if result.record != application.record:
                 self._table.write(result.record)
+        self._note_placement(application, result)
 
         moved: Counter[Hashable] = Counter()
         for before, outcome in zip(application.slots, result.outcomes, strict=True):
@@ -417,6 +434,13 @@ class Reconciler:
         self._update_activities(name, application)
         return len(application.slots)
 
+    def _note_placement(self, application: Application, result: Result) -> None:
+        """Record the crashes that end the cluster, and whether an application waits for room."""
+        self._endings += result.endings
+        self._unplaced.pop(application.record.name, None)
+        if application.rule.is_colocated and any(map(_may_need_room, result.outcomes)):
+            self._unplaced[application.record.name] = None
+
     def _write(self, group: _Group, before: Assignment | None, after: Assignment | None) -> None:
         """Write a changed assignment to the table, and mark it for re-evaluation if necessary."""
         if after is not None and after != before:
@@ -424,17 +448,20 @@ class Reconciler:
             if not _has_same_active_run(before, after):
                 group.dirty[after.key] = None
 
-    def _sample(self, group: _Group, dirty: Mapping[Key, None], room: int) -> dict[Key, Hashable]:
+    def _sample(self, name: str, dirty: Mapping[Key, None], room: int) -> dict[Key, Hashable]:
         """Return a few unchanged programs to represent each group of equivalent programs.
 
         The result maps their keys to their groups. The sample is large enough to reach the limit of
-        a rolling restart, and to fill the `room` for pending starts.
+        a rolling restart, and to fill the `room` for pending starts. For a colocated application it
+        has all programs, because its home depends on all of them.
         """
+        group = self._groups[name]
+        is_whole = self._slots.application_rule(name).is_colocated
         statuses = [group.outcomes[next(iter(keys))].status for keys in group.classes.values()]
         limit = max((status.cause.at_a_time for status in statuses), default=0)
         sampled: dict[Key, Hashable] = {}
         for (class_, keys), status in zip(group.classes.items(), statuses, strict=True):
-            size = max(limit, group.sample_sizes.get(class_, 1))
+            size = len(keys) if is_whole else max(limit, group.sample_sizes.get(class_, 1))
             if status.reason is Reason.THROTTLED:
                 size = max(size, min(room, self._room_on(status.subject)))
             for key in islice(filterfalse(dirty.__contains__, keys), size):
@@ -446,6 +473,9 @@ class Reconciler:
         is_unchanged = previous and previous.slot.assignment == self._slots.assignment(key)
         changed_s = previous.slot.changed_s if previous and is_unchanged else self._clock.now
         slot = self._slots.slot(key, extra, changed_s)
+        reserved_on = previous.slot.reserved_on if previous else ""
+        if reserved_on and self._slots.application_rule(application_of(key[1])).is_colocated:
+            slot = replace(slot, reserved_on=reserved_on)
         return self.requirements.index.complete(slot) if slot.rule.requires else slot
 
     def _store(self, group: _Group, key: Key, outcome: Outcome | None) -> bool:
@@ -489,9 +519,10 @@ class Reconciler:
             self._awaiting[outcome.own_status.subject][key] = None
         if outcome is not None and _depends_on_load(outcome.own_status):
             self._placed_by_load[outcome.slot.rule.expected_loading].add(key)
+        reserving = self._update_reservation(previous, outcome)
         before = _runs(previous)
         after = _runs(outcome)
-        if before == after:
+        if before == after and not reserving:
             return
         for run in before:
             self._on_host[run.address].pop(key, None)
@@ -502,8 +533,17 @@ class Reconciler:
             self._on_host[run.address][key] = None
             if run.phase is Phase.PENDING:
                 self._pending.setdefault(run.address, {})[key] = run
-        for name in sorted({run.address for run in (*before, *after)}):
+        for name in sorted({*reserving, *(run.address for run in (*before, *after))}):
             self.update_load(name)
+
+    def _update_reservation(self, previous: Outcome | None, outcome: Outcome | None) -> list[str]:
+        """Replace the loading that is reserved for a program, and return the hosts concerned."""
+        names = []
+        for each, sign in ((previous, -1), (outcome, 1)):
+            if each is not None and each.slot.reserved_on:
+                self._reserved[each.slot.reserved_on] += sign * each.slot.rule.expected_loading
+                names.append(each.slot.reserved_on)
+        return names
 
     # --- dependencies between applications -------------------------------------------------
 
@@ -600,6 +640,10 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
 def _depends_on_load(status: Status) -> bool:
     is_placed = status.state in (State.STARTABLE, State.OUTDATED)
     return is_placed or status.reason in _HOST_SHORTAGES or status.reason in _KEPT_RUNNING
+
+
+def _may_need_room(outcome: Outcome) -> bool:
+    return outcome.own_status.state is State.WAITING or _depends_on_load(outcome.own_status)
 
 
 def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:

@@ -17,6 +17,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.messages import CallResult
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.outputs import InstructPlugin
+from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES
 from supvisors.core.records import Cause
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.shared import Shared
@@ -200,12 +201,14 @@ class HostInstructions:
                 assigned_to=location.address,
                 is_stopped_elsewhere=location.stopped_at >= max(1, desired.start.timestamp),
             )
+        is_excluded = not rule.is_by_index and not rule.allowed_hosts(0, [self._local.name], {})
+        strategy = rule.running_failure_strategy
+        ends_cluster = strategy in CLUSTER_STRATEGIES and not is_excluded
         reports_crashes = (
-            rule.running_failure_strategy in _APPLICATION_STRATEGIES
+            (strategy in _APPLICATION_STRATEGIES or ends_cluster)
             and not rule.wait_exit
             and self._leadership.master is not None
         )
-        is_excluded = not rule.is_by_index and not rule.allowed_hosts(0, [self._local.name], {})
         return replace(
             with_checks(instruction, rule),
             reports_crashes=reports_crashes,

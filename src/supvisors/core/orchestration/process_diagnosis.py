@@ -36,6 +36,8 @@ class SlotViews(Protocol):
 
     def intents(self) -> tuple[Intent, ...]: ...
 
+    def split_applications(self) -> Iterator[tuple[str, list[str]]]: ...
+
     def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus: ...
 
 
@@ -95,6 +97,12 @@ class ProcessDiagnosis:
                 yield f"{name} is {self._state(process)}: {found[0]}. Hint: {found[1]}"
         yield from (_still_running(why, copies) for why, copies in unstopped.items())
         yield from sorted(self._crash_loops())
+        for name, places in self._views.split_applications():
+            yield (
+                f"{name} is split over {' and '.join(places)}, although its distribution keeps it "
+                f"together. Its home is {places[0]}, where all further starts go. Hint: run "
+                f"'supvisors restart {name}' to bring it together"
+            )
 
     def _crash_loops(self) -> Iterator[str]:
         """Yield a warning for each address on which a process keeps crashing and restarting."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -12,19 +12,33 @@ from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
-from supvisors.core.reconciler.model import Outcome, Reason, Slot, State
+from supvisors.core.reconciler import homes
+from supvisors.core.reconciler.model import Application, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.observe import is_moved_away
-from supvisors.core.reconciler.placement import LOADING_MAX, Obstacle, obstacle, place
+from supvisors.core.reconciler.placement import (
+    LOADING_MAX,
+    Obstacle,
+    local_host,
+    obstacle,
+    place,
+    strategy_of,
+)
 from supvisors.core.reconciler.requires import Standing, entries_of
 from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
-from supvisors.model import AddressState
+from supvisors.model import AddressState, StartingStrategy
 from supvisors.runs import Phase
 
 #: The requests that any director carries out by itself, even without a master.
 MASTERLESS: Final = frozenset({"stop_process", "enable", "disable", "undrain"})
+
+#: The requests that are rejected if their programs have no host. The start of an application is
+#: not among them, because it stops nothing, and continues as soon as a host fits.
+_PLACING: Final = frozenset(
+    {CauseKind.START, CauseKind.RESTART, CauseKind.RESTART_APPLICATION, CauseKind.MOVE}
+)
 
 _Records = Iterator[DesiredState]
 
@@ -57,6 +71,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
         address=names[0] if is_host else request.address,
         strategy=request.strategy,
         at_a_time=max(1, request.at_a_time) if kind is CauseKind.ROLLING_RESTART else 0,
+        console=request.console,
     )
 
 
@@ -108,6 +123,7 @@ class Requests:
         records = list(self._by_action[request.action](request, cause))
         if arriving := [record.name for record in records if record.move.timestamp]:
             self._check_fit_together(arriving, cause.address)
+        self._check_placement(records, cause)
         if self._reconciler.requirements.index.dependents:
             self._check_requirements(records, timestamp)
         return records
@@ -288,6 +304,7 @@ class Requests:
             return [outcome.slot for outcome in self._reconciler.of_program(name).values()]
         if not hosts:
             application = self._reconciler.application(application_of(name), ())
+            self._check_local_host(application, anywhere, cause)
             chosen = place(self._slots.cluster(may_act=False), application, anywhere, cause)
             if chosen is None:
                 text = f"{name}: no host that can run it is ready at the moment. Hint: try again"
@@ -423,6 +440,55 @@ class Requests:
             return
         raise RequestRejectedError("FAILED", f"{slot.namespec}: {explain.no_host(cluster, slot)}")
 
+    def _check_placement(self, records: Sequence[DesiredState], cause: Cause) -> None:
+        """Reject a start, restart or move that LOCAL or the home of an application rules out."""
+        if cause.kind not in _PLACING:
+            return
+        named: dict[str, set[str]] = {}
+        for record in records:
+            if record.generation and self._slots.is_managed(application_of(record.name)):
+                named.setdefault(application_of(record.name), set()).add(record.name)
+        cluster = self._slots.cluster(may_act=False)
+        for name, scopes in named.items():
+            application = self._reconciler.application(name, ())
+            is_local = strategy_of(cluster, application, cause) is StartingStrategy.LOCAL
+            if not is_local and not application.rule.is_colocated:
+                continue
+            keys = sorted(each.slot.key for each in self._reconciler.of_application(name))
+            application = self._reconciler.application(name, keys, records)
+            slots = [slot for slot in application.slots if _is_placed_by(slot, scopes, cause)]
+            if slots and application.rule.is_colocated:
+                names = {slot.namespec for slot in slots}
+                slots = homes.for_request(cluster, application, names, cause)
+            for slot in slots:
+                self._check_local_host(application, slot, cause)
+                self._check_home(slot, cause.address)
+
+    def _check_local_host(self, application: Application, slot: Slot, cause: Cause) -> None:
+        """Reject a start with the strategy LOCAL if the operator's host cannot run the program."""
+        cluster = self._slots.cluster(may_act=False)
+        host = "" if cause.address else local_host(cluster, application, slot, cause)
+        if host and explain.why_not(cluster, slot, host):
+            text = (
+                f"{slot.namespec}: {explain.no_local_host(cluster, slot, host)}. Hint: give the "
+                "command on another host, or choose another strategy with --strategy"
+            )
+            raise RequestRejectedError("FAILED", text)
+
+    def _check_home(self, slot: Slot, host: str) -> None:
+        """Reject a start that cannot take place in the home of a colocated application."""
+        cluster = self._slots.cluster(may_act=False)
+        if slot.home is None or not host:
+            self._check_fits(slot)
+        elif host not in slot.home:
+            why = explain.why_not(cluster, slot, host)
+            text = (
+                f"{slot.namespec} cannot run on {host}, because that host {why}. Hint: a colocated "
+                "application moves only as a whole, so name all its running processes, or run "
+                f"'supvisors restart {application_of(slot.namespec)} --strategy LOCAL' on {host}"
+            )
+            raise RequestRejectedError("FAILED", text)
+
     def _check_host(self, process: Process, host: str, *, starts: bool) -> None:
         """Reject a named host that is drained or unavailable or, for a start, unsuitable."""
         name = process.namespec
@@ -494,6 +560,16 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
         return is_restarted or (desired.move.timestamp == timestamp and is_moved_away(slot, run))
     is_done = slot.rule.wait_exit and run is not None and run.phase is Phase.COMPLETED
     return desired.start.timestamp == timestamp and (is_restarted or not is_done)
+
+
+def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
+    """Return whether a request for some programs or an application needs a host for a program."""
+    if slot.replica or slot.desired.is_disabled:
+        return False
+    if cause.kind is CauseKind.RESTART_APPLICATION:
+        return bool(slot.live_runs)
+    is_there = any(run.is_active and run.address == cause.address for run in slot.live_runs)
+    return slot.namespec in scopes and not is_there
 
 
 def _is_active(slot: Slot) -> bool:

@@ -5,20 +5,49 @@ Each supervisord gets one command, and the master's own is the last.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
 from typing import Final
 
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.messages import CallResult, ClusterStop, Vote
 from supvisors.core.orchestration.explain import describe
+from supvisors.core.reconciler.cluster_end import RESTART_INTERVAL_S
+from supvisors.core.records import Cause, ClusterRecord
+from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.model import RunningFailureStrategy
 
 #: How long the others may take to announce the shutdown in their heartbeats.
 FOLLOW_S: Final = 3.0
+
+
+def ending_after(crashes: Sequence[Cause], shared: Shared, table: Table) -> ClusterStop | None:
+    """Return the shutdown or restart of the cluster that crashes call for, and record a restart.
+
+    The result is None if they ask only for a restart, and the last one is too recent.
+    """
+    for cause in crashes:
+        if cause.strategy == RunningFailureStrategy.SHUTDOWN:
+            shared.outbox.note("shutting down the cluster", ("why", describe(cause)), level="warn")
+            return ClusterStop("shutdown", cause)
+    why = "why", describe(crashes[0])
+    stored = table.get(ClusterRecord().key)
+    record = stored if isinstance(stored, ClusterRecord) else ClusterRecord()
+    now_ns = shared.clock.wall_ns
+    # The previous master's clock may have been ahead, which must not prevent restarts for long.
+    if record.restarted_ns and abs(now_ns - record.restarted_ns) < RESTART_INTERVAL_S * NS_PER_S:
+        text = f"not restarting the cluster again within {RESTART_INTERVAL_S // 60} minutes"
+        shared.outbox.note(text, why, level="warn")
+        return None
+    table.write(replace(record, restarted_ns=now_ns))
+    shared.outbox.note("restarting the cluster", why, level="warn")
+    return ClusterStop("restart", crashes[0])
 
 
 class Phase(Enum):
@@ -61,7 +90,7 @@ class SystemStop:
         """Run the next steps of the cluster restart or shutdown, until one of them has to wait.
 
         Args:
-            ending: the operator's request.
+            ending: the operator's request, or the crash that ends the cluster.
             has_stopped: the reconciler has stopped all applications, and that is committed.
         """
         if self._phase is Phase.NOT_BEGUN:

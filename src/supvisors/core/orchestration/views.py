@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -12,6 +12,7 @@ from supvisors.core.orchestration.plans import Plans
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.rounds import APPLICATION_STARTS
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
@@ -157,6 +158,15 @@ class Views:
             outcomes = self._reconciler.describe(namespec)
         return sorted(outcomes, key=lambda each: each.slot.replica)
 
+    def split_applications(self) -> Iterator[tuple[str, list[str]]]:
+        """Yield each colocated application that runs in several places, with its home first."""
+        for name in self._reconciler.applications:
+            if self._slots.application_rule(name).is_colocated:
+                slots = [outcome.slot for outcome in self._reconciler.of_application(name)]
+                application = self._reconciler.application(name, ())
+                if len(places := homes.occupied(self.cluster(), application, slots)) > 1:
+                    yield name, places
+
     def plans(self) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, by ID."""
         describe_entry = self._reconciler.requirements.describe
@@ -219,7 +229,10 @@ class Views:
             outcome = self._reconciler.get(key)
             slot = outcome.slot if outcome else self._slots.slot(key)
             failed_hosts = explain.failed_hosts_of(outcome) if outcome else ()
-            places.append((address.name, _why_not(cluster, slot, process, address, failed_hosts)))
+            why = _why_not(cluster, slot, process, address, failed_hosts)
+            if not why and outcome and _local_host(outcome) not in ("", address.name):
+                why = "is not the host that the starting strategy LOCAL allows"
+            places.append((address.name, why))
         newest = process.newest_info
         return ProcessExplanation(
             process.status,
@@ -272,6 +285,12 @@ def _why_not(
         if process.is_alive_at(address) and cluster.host(address.name).drain is None:
             return "already runs it"
     return explain.why_not(cluster, slot, address.name, failed_hosts)
+
+
+def _local_host(outcome: Outcome) -> str:
+    """Return the host to which the strategy LOCAL restricts a program that does not fit, or ''."""
+    status = outcome.own_status
+    return status.subject if status.reason is Reason.NO_HOST_FITS else ""
 
 
 def _is_stopped_locally(outcome: Outcome) -> bool:

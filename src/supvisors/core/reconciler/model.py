@@ -47,9 +47,10 @@ class Host:
         accepts_starts: it reports, follows the master, and has a supervisord that is not ending.
         drain: the command that drained it, or None.
         is_abandoned: its supervisord has died, and none has come back to adopt its programs.
-        loading: the expected loading of its live and pending runs, in percent.
+        loading: the expected loading of its live and pending runs and of reservations, in percent.
         pending: the number of its pending runs.
         renewed_s: unless it reports, when this agent last renewed its lease; otherwise 0.
+        node: its host string in the roster, or '' if that equals its name.
     """
 
     state: HostState = HostState.LOST
@@ -60,6 +61,7 @@ class Host:
     loading: int = 0
     pending: int = 0
     renewed_s: float = 0.0
+    node: str = ""
 
 
 _REMOVED_HOST: Final = Host()
@@ -94,6 +96,10 @@ class Cluster:
         """Return a host. One that was removed from the cluster counts as lost."""
         return self.hosts.get(name, _REMOVED_HOST)
 
+    def node(self, name: str) -> str:
+        """Return the node of a host. The hosts with the same host string form one node."""
+        return self.host(name).node or name
+
 
 @dataclass(frozen=True, slots=True)
 class Unmet:
@@ -122,6 +128,9 @@ class Slot:
         started_ms: during a conflict, when each host's copy started, on a common clock.
         unmet: the entries of its `requires` that are not met.
         requires_depth: higher than that of the programs of its application that it requires.
+        home: the hosts to which `reconcile()` has restricted a program of a colocated application.
+            It is empty if the application fits nowhere, and None if there is no restriction.
+        reserved_on: the host whose loading includes this program while it waits to start, or ''.
     """
 
     namespec: str
@@ -136,6 +145,8 @@ class Slot:
     started_ms: Mapping[str, int] = field(default_factory=dict)
     unmet: tuple[Unmet, ...] = ()
     requires_depth: int = 0
+    home: tuple[str, ...] | None = None
+    reserved_on: str = ""
 
     @property
     def key(self) -> Key:
@@ -257,6 +268,8 @@ class Reason(StrEnum):
     RESTART_LIMIT = "restart_limit"
     BACK_OFF = "back_off"
     APPLICATION_RESTARTS = "application_restarts"
+    APPLICATION_MOVES = "application_moves"
+    #: `subject` is the only host that the strategy LOCAL allows, otherwise ''.
     NO_HOST_FITS = "no_host_fits"
     #: `subject` is the host that has too many pending runs, or '' for the cluster.
     THROTTLED = "throttled"
@@ -264,6 +277,7 @@ class Reason(StrEnum):
     EARLIER_PROGRAM = "earlier_program"
     EARLIER_APPLICATION = "earlier_application"
     PROGRAM_STOPPING = "program_stopping"
+    OTHER_DISABLED = "other_disabled"
     ROLLING_RESTART_FAILED = "rolling_restart_failed"
     #: `subject` is an unmet entry of `requires`.
     REQUIREMENT = "requirement"
@@ -315,8 +329,10 @@ class Outcome:
 class Result:
     """The result of `reconcile()`: the updated application record, and each program's outcome.
 
-    The outcomes are in the order of the input's slots.
+    The outcomes are in the order of the input's slots. `endings` are the crashes for which the
+    caller must shut down or restart the cluster.
     """
 
     record: ApplicationRecord
     outcomes: tuple[Outcome, ...]
+    endings: tuple[Cause, ...] = ()

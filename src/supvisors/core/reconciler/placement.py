@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -13,6 +14,25 @@ from supvisors.runs import Phase
 
 LOADING_MAX: Final = 100
 
+#: The commands for which the strategy LOCAL chooses the operator's host.
+_REQUESTS: Final = frozenset(
+    {CauseKind.START_APPLICATION, CauseKind.RESTART_APPLICATION, CauseKind.START, CauseKind.RESTART}
+)
+#: The starts that replace a process after a crash or the loss of its host.
+_RECOVERIES: Final = frozenset(
+    {
+        CauseKind.CRASH,
+        CauseKind.HOST_LOST,
+        CauseKind.HOST_RETURNED,
+        CauseKind.SUPERVISORD_DIED,
+        CauseKind.SELF_FENCE,
+        CauseKind.FAILURE_RESTARTS_APPLICATION,
+        CauseKind.FAILURE_STOPS_APPLICATION,
+    }
+)
+_LEAST_LOADED: Final = (StartingStrategy.LESS_LOADED, StartingStrategy.LESS_LOADED_NODE)
+_BY_NODE: Final = (StartingStrategy.LESS_LOADED_NODE, StartingStrategy.MOST_LOADED_NODE)
+
 
 class Obstacle(StrEnum):
     """Why a program cannot start on a host, although the host has it and its rule allows it."""
@@ -21,6 +41,8 @@ class Obstacle(StrEnum):
     DRAINED = "drained"
     UNAVAILABLE = "unavailable"
     OVERLOADED = "overloaded"
+    #: The program's application is colocated, and the host is not part of its home.
+    NOT_HOME = "not_home"
     #: The host would fit, and will probably be available in a moment.
     LATE = "late"
 
@@ -41,9 +63,11 @@ def obstacle(
         return Obstacle.FAILED
     if host.drain is not None and not _stays_when_drained(cluster, slot):
         return Obstacle.DRAINED
-    is_counted = any(run.address == name for run in slot.live_runs)
+    is_counted = name == slot.reserved_on or any(run.address == name for run in slot.live_runs)
     if host.loading + (0 if is_counted else slot.rule.expected_loading) > LOADING_MAX:
         return Obstacle.OVERLOADED
+    if slot.home is not None and name not in slot.home:
+        return Obstacle.NOT_HOME
     return None if host.accepts_starts else Obstacle.LATE
 
 
@@ -64,6 +88,52 @@ def unreported_start(slot: Slot) -> str | None:
     return start.address if start.kind is CauseKind.MANUAL_START and not is_known else None
 
 
+def pending_move(slot: Slot) -> Cause | None:
+    """Return the command that names a host for a program, unless a run has served it."""
+    move = slot.desired.move
+    return move if move.timestamp > (slot.run.generation if slot.run is not None else 0) else None
+
+
+def strategy_of(cluster: Cluster, application: Application, cause: Cause) -> StartingStrategy:
+    """Return the starting strategy of a command, else of the application, else of the cluster."""
+    if cause.strategy in StartingStrategy.__members__:
+        return StartingStrategy(cause.strategy)
+    return application.rule.starting_strategy or cluster.starting_strategy
+
+
+def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
+    """Return the only host that the strategy LOCAL allows for a start, or '' for any."""
+    if slot.replica or strategy_of(cluster, application, cause) is not StartingStrategy.LOCAL:
+        return ""
+    if cause.kind in _REQUESTS:
+        return cause.address or cause.issued_at
+    return slot.run.address if cause.kind in _RECOVERIES and slot.run is not None else ""
+
+
+def eligible(
+    cluster: Cluster, application: Application, slot: Slot, cause: Cause
+) -> tuple[str, ...]:
+    """Return those of a program's candidate hosts that the starting strategy allows."""
+    if local := local_host(cluster, application, slot, cause):
+        return (local,) if local in slot.candidates else ()
+    return slot.candidates
+
+
+def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]) -> str | None:
+    """Return the host that a strategy chooses, or None if there is none. Ties go to the first."""
+    if strategy in (StartingStrategy.CONFIG, StartingStrategy.LOCAL):
+        return next(iter(names), None)
+    sign = 1 if strategy in _LEAST_LOADED else -1
+    if strategy in _BY_NODE:
+        names = list(names)
+        loadings: Counter[str] = Counter()
+        for name, host in cluster.hosts.items():
+            loadings[cluster.node(name)] += host.loading
+        node = min(map(cluster.node, names), key=lambda each: sign * loadings[each], default="")
+        names = [name for name in names if cluster.node(name) == node]
+    return min(names, key=lambda name: sign * cluster.host(name).loading, default=None)
+
+
 def place(
     cluster: Cluster,
     application: Application,
@@ -73,39 +143,35 @@ def place(
 ) -> str | None:
     """Return the host on which a program should start, or None if no host can run it.
 
-    The host of an unreported manual start comes first, then the target of a move. Next comes the
-    previous host, unless the start failed there or the operator has chosen a strategy. Otherwise
-    the starting strategy decides, and ties go to the first candidate.
+    The host of an unreported manual start comes first, then the target of a move, and then a
+    reservation. Next comes the previous host, unless the start failed there or the operator has
+    chosen a strategy. Otherwise the starting strategy decides.
     """
     run = slot.run
-    move = slot.desired.move
     # If the report of that run is on its way, only its own host would reject a second one.
     manual = unreported_start(slot)
     if manual and manual in slot.candidates and cluster.host(manual).accepts_starts:
         found = obstacle(cluster, slot, manual, failed_hosts)
-        if found in (None, Obstacle.OVERLOADED):  # a manual start ignores the loading
+        # A manual start ignores the loading and the home.
+        if found in (None, Obstacle.OVERLOADED, Obstacle.NOT_HOME):
             return manual
     preferred = []
-    if move.timestamp > (run.generation if run is not None else 0):
+    if (move := pending_move(slot)) is not None:
         preferred.append(move.address)
-    strategy = application.rule.starting_strategy or cluster.starting_strategy
-    if cause.strategy in StartingStrategy.__members__:
-        strategy = StartingStrategy(cause.strategy)
-    elif run is not None and run.phase is not Phase.START_FAILED:
+    if slot.reserved_on:
+        preferred.append(slot.reserved_on)
+    is_chosen = cause.strategy in StartingStrategy.__members__
+    if not is_chosen and run is not None and run.phase is not Phase.START_FAILED:
         preferred.append(run.address)
 
     def fits(name: str) -> bool:
         return obstacle(cluster, slot, name, failed_hosts) is None
 
+    names = eligible(cluster, application, slot, cause)
     for name in preferred:
-        if name in slot.candidates and fits(name):
+        if name in names and fits(name):
             return name
-    fitting = filter(fits, slot.candidates)
-    if strategy is StartingStrategy.CONFIG:
-        chosen = next(fitting, None)
-    else:
-        sign = 1 if strategy is StartingStrategy.LESS_LOADED else -1
-        chosen = min(fitting, key=lambda name: sign * cluster.host(name).loading, default=None)
+    chosen = best_host(cluster, strategy_of(cluster, application, cause), filter(fits, names))
     return chosen or _drained_origin(cluster, slot, cause, failed_hosts)
 
 
@@ -114,7 +180,7 @@ def _drained_origin(
 ) -> str | None:
     """Return the drained host to which a program returns after failing everywhere else."""
     is_return = cause.kind is CauseKind.DRAIN and failed_hosts and not slot.live_runs
-    if is_return and cause.address in slot.candidates:
+    if is_return and cause.address in slot.candidates and slot.home is None:
         found = obstacle(cluster, slot, cause.address, failed_hosts)
         return cause.address if found is Obstacle.DRAINED else None
     return None

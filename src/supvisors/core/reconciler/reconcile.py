@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core.reconciler import rounds
+from supvisors.core.reconciler import cluster_end, homes, rounds
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     PENDING_MAX,
@@ -64,29 +64,42 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     """
     # Steps 1 and 2: observe the assigned runs, and adopt others.
     slots = [observe(cluster, application, slot) for slot in application.slots]
+    is_colocated = application.rule.is_colocated
+    if is_colocated:
+        slots = homes.unconfined(slots)
     outcomes = _own_statuses(cluster, application, slots)
 
     # Step 3: stop or restart the application as a whole.
+    endings: tuple[Cause, ...] = ()
     if cluster.may_act and application.is_managed:
+        endings = cluster_end.endings(cluster, application, outcomes)
         application, outcomes = _next_round(cluster, application, outcomes)
+    if is_colocated:
+        outcomes = homes.confine(cluster, application, outcomes)
 
     # Step 4: give each slot its status.
     outcomes = _apply_halt(cluster, outcomes)
     outcomes = _apply_start_order(application, outcomes)
     outcomes = _apply_rolling_failure(outcomes)
     if not cluster.may_act:
+        if is_colocated:
+            _, outcomes = homes.reserve(cluster, application, outcomes)
         return Result(application.record, tuple(outcomes))
 
     # Steps 5 and 6: request stops, and assign new runs.
     outcomes = [_resolve_conflict(cluster, application, outcome) for outcome in outcomes]
     outcomes = _stop_in_order(cluster, application, outcomes)
     outcomes = _stop_outdated(cluster, application, outcomes)
-    outcomes = _start(cluster, application, outcomes)
+    planned, outcomes = _start(cluster, application, outcomes)
+    record = application.record
+    if is_colocated:
+        home, outcomes = homes.reserve(planned, application, outcomes)
+        record = replace(record, home=home)
 
     # Step 7: send what the reports do not reflect yet.
     outcomes = [_with_commands(cluster, outcome) for outcome in outcomes]
     outcomes = [_with_fence_deadline(cluster, outcome) for outcome in outcomes]
-    return Result(application.record, tuple(outcomes))
+    return Result(record, tuple(outcomes), endings)
 
 
 def _own_statuses(
@@ -433,6 +446,7 @@ def _stop_outdated(
             and in_progress < max(1, cause.at_a_time)
             and outcome.status.reason is not Reason.HOST_UNREACHABLE
             and outcome.status.reason is not Reason.REQUIREMENT
+            and outcome.status.reason is not Reason.APPLICATION_MOVES
             and not (cause.kind in rounds.EVACUATIONS and application.moving_application)
         ):
             outcome = _request_stop(cluster, outcome, [run], cause)
@@ -444,8 +458,13 @@ def _stop_outdated(
 # --- steps 6 and 7 -------------------------------------------------------------------------
 
 
-def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) -> list[Outcome]:
-    """Choose a host and assign a new run to each program or replica that can start now."""
+def _start(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> tuple[Cluster, list[Outcome]]:
+    """Choose a host and assign a new run to each program or replica that can start now.
+
+    Return the cluster with the loading of these runs, and the outcomes.
+    """
     result = list(outcomes)
     loaded: dict[str, Host] = {}
     pending = cluster.pending
@@ -464,7 +483,8 @@ def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) 
             result[index] = replace(outcome, status=status)
             continue
         pending += 1
-        loading = host.loading + slot.rule.expected_loading
+        is_reserved = slot.reserved_on == attempt.host
+        loading = host.loading + (0 if is_reserved else slot.rule.expected_loading)
         loaded[attempt.host] = replace(host, loading=loading, pending=host.pending + 1)
 
         report = slot.reports.get(attempt.host)
@@ -487,10 +507,10 @@ def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) 
             restart_attempts=attempt.restart_attempts,
             halted_at=previous.halted_at if previous is not None else 0,
         )
-        slot = replace(slot, assignment=assignment, changed_s=cluster.now_s)
+        slot = replace(slot, assignment=assignment, changed_s=cluster.now_s, reserved_on="")
         status = own_status(cluster, application, slot)
         result[index] = Outcome(slot, status, status)
-    return result
+    return planned, result
 
 
 def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:

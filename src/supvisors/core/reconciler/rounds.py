@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     Application,
@@ -176,13 +177,26 @@ def _rounds(
         if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
             kind = CauseKind.FAILURE_RESTARTS_APPLICATION
             yield replace(outcome.own_status.cause, kind=kind), True
-    if halt is not None:
-        return
-    if is_down:
-        if not any(map(_has_just_completed, application.slots, outcomes)):
-            yield from _interruptions(cluster, current)
-    elif (cause := _evacuation(cluster, application, outcomes)) is not None:
+    if halt is None and is_down and not any(map(_has_just_completed, application.slots, outcomes)):
+        yield from _interruptions(cluster, current)
+    if cause := _move(cluster, application, outcomes, is_down=is_down, is_halted=halt is not None):
         yield cause, False
+
+
+def _move(
+    cluster: Cluster,
+    application: Application,
+    outcomes: Sequence[Outcome],
+    *,
+    is_down: bool,
+    is_halted: bool,
+) -> Cause | None:
+    """Return the cause for restarting a whole application on other hosts, or None."""
+    if not application.rule.is_colocated:
+        return None if is_down or is_halted else _evacuation(cluster, application, outcomes)
+    if not is_down:
+        return homes.reason_to_leave(cluster, application, outcomes)
+    return None if is_halted else homes.reason_to_repeat_jobs(cluster, application, outcomes)
 
 
 def _has_just_completed(before: Slot, outcome: Outcome) -> bool:

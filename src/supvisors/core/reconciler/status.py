@@ -23,7 +23,13 @@ from supvisors.core.reconciler.observe import (
     is_stopped_by_operator,
     is_superseded,
 )
-from supvisors.core.reconciler.placement import Obstacle, obstacle, place, unreported_start
+from supvisors.core.reconciler.placement import (
+    Obstacle,
+    local_host,
+    obstacle,
+    place,
+    unreported_start,
+)
 from supvisors.core.records import NO_CAUSE, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy
 from supvisors.runs import Phase
@@ -154,12 +160,13 @@ def _replacement_status(
 ) -> Status:
     """Return OUTDATED if a run must be replaced and can be, and otherwise READY."""
     restart = _restart_cause(application, slot, run)
-    cause = restart or _relocation_cause(cluster, application, slot, run)
+    cause = restart or relocation_cause(cluster, application, slot, run)
     if cause is None:
         return Status(State.READY, cause=run.cause)
     host = place(cluster, application, slot, cause, _failed_hosts(slot, cause))
     if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
-        return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
+        local = local_host(cluster, application, slot, cause)
+        return Status(State.READY, Reason.NO_HOST_FITS, local, cause)
     if (unmet := slot.first_unmet) is not None:  # it could not start again, so it keeps running
         state = State.OUTDATED if unmet.is_expected else State.READY
         return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
@@ -194,9 +201,10 @@ def _restart_cause(application: Application, slot: Slot, run: RunRecord) -> Caus
     return slot.desired.restart if is_superseded(application, slot, run) else None
 
 
-def _relocation_cause(
+def relocation_cause(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
 ) -> Cause | None:
+    """Return the move, drain or dead supervisord for which a run must leave its host, or None."""
     if slot.replica or slot.desired.is_disabled or not application.is_managed:
         return None
     if is_moved_away(slot, run):
@@ -291,7 +299,8 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
         return Status(State.WAITING, Reason.APPLICATION_RESTARTS, cause=attempt.cause)
     if attempt.host is not None:
         return Status(State.STARTABLE, cause=attempt.cause)
-    return replace(_unplaced_status(cluster, slot, attempt), cause=attempt.cause)
+    local = local_host(cluster, application, slot, attempt.cause)
+    return replace(_unplaced_status(cluster, slot, attempt, local), cause=attempt.cause)
 
 
 def _is_repaired(slot: Slot, failed: Reason) -> bool:
@@ -336,14 +345,17 @@ def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Stat
     return None
 
 
-def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status:
+def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str) -> Status:
+    """Return the status of a program that no host fits. `local` is the result of `local_host`."""
     obstacles = {
-        obstacle(cluster, slot, name, attempt.failed_hosts): name for name in slot.candidates
+        obstacle(cluster, slot, name, attempt.failed_hosts): name
+        for name in slot.candidates
+        if local in ("", name)
     }
     if Obstacle.LATE in obstacles and not attempt.is_given_up:
         return Status(State.WAITING, Reason.HOST_UNREACHABLE, obstacles[Obstacle.LATE])
     host = slot.replica or (slot.run.address if slot.run is not None else "")
-    if not obstacles and cluster.host(host).state is HostState.REPORTING:
+    if not slot.candidates and cluster.host(host).state is HostState.REPORTING:
         return Status(State.ABSENT, Reason.PROGRAM_REMOVED, host)
     if slot.replica and (not obstacles or Obstacle.UNAVAILABLE in obstacles):
         return Status(State.ABSENT, Reason.HOST_UNREACHABLE, host)
@@ -351,7 +363,7 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status:
         return Status(State.ABSENT, Reason.HOST_DRAINED, host)
     if attempt.failed_hosts:
         return Status(State.FAILED, Reason.START_FAILED, attempt.failed_hosts[-1])
-    return Status(State.UNSCHEDULABLE, Reason.NO_HOST_FITS)
+    return Status(State.UNSCHEDULABLE, Reason.NO_HOST_FITS, local)
 
 
 # --- the next run --------------------------------------------------------------------------

@@ -1,0 +1,479 @@
+"""Keeps the programs of a colocated application together on one host or one node.
+
+A *place* is a host for SINGLE_INSTANCE, and a node for SINGLE_NODE. The *home* of an application is
+the place where its programs are alive, or where its current start has begun.
+
+The functions here need all slots of the application. A colocated application has no replicas.
+"""
+
+from __future__ import annotations
+
+from collections import ChainMap, Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.reconciler.model import (
+    BEING_STOPPED,
+    IN_PROGRESS,
+    Application,
+    Cluster,
+    Host,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.reconciler.observe import is_superseded
+from supvisors.core.reconciler.placement import (
+    LOADING_MAX,
+    best_host,
+    eligible,
+    pending_move,
+    strategy_of,
+)
+from supvisors.core.reconciler.status import next_attempt, own_status, relocation_cause
+from supvisors.core.records import Cause, CauseKind, RunRecord
+from supvisors.model import Distribution, StartingStrategy
+from supvisors.runs import Phase
+
+#: The reason for each start that is due, by namespec.
+_Starts = Mapping[str, Cause]
+#: The host of each program, by namespec.
+_Layout = dict[str, str]
+
+_NEEDS_HOST: Final = frozenset({State.STARTABLE, State.UNSCHEDULABLE})
+_AWAITS_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
+_STARTS: Final = frozenset({CauseKind.START_APPLICATION, CauseKind.START})
+_BY_NODE: Final = {
+    StartingStrategy.LESS_LOADED: StartingStrategy.LESS_LOADED_NODE,
+    StartingStrategy.MOST_LOADED: StartingStrategy.MOST_LOADED_NODE,
+}
+
+
+def place_of(cluster: Cluster, application: Application, host: str) -> str:
+    """Return the node of a host if an application is kept on one node, and otherwise the host."""
+    is_by_node = application.rule.distribution is Distribution.SINGLE_NODE
+    return cluster.node(host) if is_by_node else host
+
+
+def _hosts_at(cluster: Cluster, application: Application, place: str) -> tuple[str, ...]:
+    if application.rule.distribution is not Distribution.SINGLE_NODE:
+        return (place,)
+    return tuple(name for name in cluster.hosts if cluster.node(name) == place)
+
+
+def _addresses(slots: Iterable[Slot]) -> list[str]:
+    """Return the hosts that have any of the programs, in the order of the application's rule."""
+    lists = sorted((slot.candidates for slot in slots), key=len, reverse=True)
+    return list(dict.fromkeys(name for names in lists for name in names))
+
+
+def unconfined(slots: Iterable[Slot]) -> list[Slot]:
+    """Return the slots without the home that an earlier call of `reconcile()` has given them."""
+    return [slot if slot.home is None else replace(slot, home=None) for slot in slots]
+
+
+# --- the present home ----------------------------------------------------------------------
+
+
+def occupied(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> list[str]:
+    """Return the places where an application's programs are alive. The first one is its home.
+
+    Duplicates and programs that are stopping count only if nothing else is alive.
+    """
+    runs = [slot.run for slot in slots if slot.run is not None and slot.run.is_active]
+    hosts = {run.address for run in runs or (run for slot in slots for run in slot.live_runs)}
+    places = {place_of(cluster, application, name) for name in hosts}
+    if len(places) < 2:
+        return list(places)
+    ordered = (place_of(cluster, application, n) for n in (*_addresses(slots), *sorted(hosts)))
+    return [place for place in dict.fromkeys(ordered) if place in places]
+
+
+def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Outcome]) -> str:
+    """Return the recorded home if an application without a live process keeps it, or ''.
+
+    It does so between two programs of one start, during a rolling restart, and after a crash or a
+    failed start. A new round or a new command ends that, and so does a home that no longer fits.
+    """
+    record = application.record
+    wanted = [each.slot.desired for each in outcomes if not each.slot.desired.is_stopped]
+    latest = max((max(each.start.timestamp, each.move.timestamp) for each in wanted), default=0)
+    current = [
+        run
+        for outcome in outcomes
+        if (run := outcome.slot.run) is not None
+        and place_of(cluster, application, run.address) == record.home
+        and run.round == record.round
+        and run.generation >= latest
+    ]
+    if not current:
+        return ""
+    if any(outcome.own_status.reason in _AWAITS_HOST for outcome in outcomes):
+        return record.home
+    if any(run.phase is Phase.START_FAILED and _is_usable(cluster, run.address) for run in current):
+        return record.home
+    starts = _due_starts(outcomes)
+    slots = [outcome.slot for outcome in outcomes]
+    due = [slot for slot in slots if slot.namespec in starts]
+    hosts = [n for n in _hosts_at(cluster, application, record.home) if _is_usable(cluster, n)]
+    layout = _lay_out(_without(cluster, slots), application, due, starts, hosts)
+    return "" if layout is None else record.home
+
+
+def _is_usable(cluster: Cluster, name: str) -> bool:
+    host = cluster.host(name)
+    return host.drain is None and (host.accepts_starts or host.state is HostState.LATE)
+
+
+def _due_starts(outcomes: Sequence[Outcome]) -> _Starts:
+    return {
+        outcome.slot.namespec: outcome.own_status.cause
+        for outcome in outcomes
+        if outcome.own_status.state in _NEEDS_HOST
+        or outcome.own_status.reason is Reason.START_FAILED
+    }
+
+
+# --- choosing a home -----------------------------------------------------------------------
+
+
+def _choose(
+    cluster: Cluster, application: Application, slots: Sequence[Slot], starts: _Starts
+) -> _Layout | None:
+    """Return the hosts of an application's programs in a new home, or None if no place qualifies.
+
+    A place must have the sequenced programs and those in `starts`, and room for all of them.
+    """
+    cluster = _without(cluster, slots)
+    needed = [slot for slot in slots if slot.namespec in starts or _is_sequenced(slot)]
+    places: dict[str, list[str]] = {}
+    for name in _addresses(needed):
+        if _is_usable(cluster, name):
+            places.setdefault(place_of(cluster, application, name), []).append(name)
+    # Hosts that are late are waited for only if no place qualifies without them.
+    ready = {
+        place: [name for name in names if cluster.host(name).accepts_starts]
+        for place, names in places.items()
+    }
+    cause = max(starts.values())
+    for hosts in (ready, places):
+        found = ((p, _lay_out(cluster, application, needed, starts, n)) for p, n in hosts.items())
+        layouts = {place: layout for place, layout in found if layout}
+        if layouts:
+            return layouts[_best_place(cluster, application, slots, cause, layouts)]
+    return None
+
+
+def _choose_for_starts(
+    cluster: Cluster, application: Application, slots: Sequence[Slot], starts: _Starts
+) -> _Layout | None:
+    """Like `_choose`, but a program without a start sequence cannot keep the others down."""
+    layout = _choose(cluster, application, slots, starts)
+    sequenced = {slot.namespec for slot in slots if _is_sequenced(slot)}
+    main = {name: cause for name, cause in starts.items() if name in sequenced}
+    if layout is None and 0 < len(main) < len(starts):
+        return _choose(cluster, application, slots, main)
+    return layout
+
+
+def _is_sequenced(slot: Slot) -> bool:
+    is_removed = slot.run is not None and not slot.candidates  # its record is never deleted
+    return slot.rule.start_sequence > 0 and not is_removed
+
+
+def _best_place(
+    cluster: Cluster,
+    application: Application,
+    slots: Sequence[Slot],
+    cause: Cause,
+    places: Collection[str],
+) -> str:
+    """Return the target of a move, else the previous home, else the choice of the strategy.
+
+    The previous home is not preferred for an operator's start, or if a strategy was named.
+    """
+    moves = sorted(filter(None, map(pending_move, slots)), reverse=True)
+    hosts = [move.address for move in moves]
+    hosts += (job.address for job in _completed_jobs(application, slots))
+    preferred = [place_of(cluster, application, name) for name in hosts]
+    if cause.kind not in _STARTS and not cause.strategy:
+        preferred.append(application.record.home)
+    for place in preferred:
+        if place in places:
+            return place
+    strategy = strategy_of(cluster, application, cause)
+    if application.rule.distribution is Distribution.SINGLE_NODE:
+        strategy = _BY_NODE.get(strategy, strategy)
+    names = (n for n in _addresses(slots) if place_of(cluster, application, n) in places)
+    chosen = best_host(cluster, strategy, names)
+    assert chosen is not None, "each of the places has a program"
+    return place_of(cluster, application, chosen)
+
+
+def _completed_jobs(application: Application, slots: Iterable[Slot]) -> list[RunRecord]:
+    """Return the completed runs of init jobs that the next start would not repeat."""
+    return [
+        run
+        for slot in slots
+        if slot.rule.wait_exit
+        and _is_sequenced(slot)
+        and not slot.desired.is_stopped
+        and (run := slot.run) is not None
+        and run.phase is Phase.COMPLETED
+        and not is_superseded(application, slot, run)
+    ]
+
+
+def _lay_out(
+    cluster: Cluster,
+    application: Application,
+    slots: Sequence[Slot],
+    starts: _Starts,
+    hosts: Collection[str],
+) -> _Layout | None:
+    """Distribute programs over the hosts of one place; return None if they do not all fit.
+
+    The strategy places them in start order. If that fails, the largest are placed first.
+    """
+    in_order = sorted(slots, key=lambda slot: slot.rule.start_sequence)
+    by_size = sorted(slots, key=lambda slot: -slot.rule.expected_loading)
+    for ordered, forced in ((in_order, None), (by_size, StartingStrategy.CONFIG)):
+        changed: dict[str, Host] = {}
+        planned = _with_hosts(cluster, changed)
+        layout = {}
+        for slot in ordered:
+            cause = starts.get(slot.namespec) or max(starts.values())
+            is_due = slot.namespec in starts
+            names = eligible(cluster, application, slot, cause) if is_due else slot.candidates
+            room = LOADING_MAX - slot.rule.expected_loading
+            fitting = [n for n in names if n in hosts and planned.host(n).loading <= room]
+            move = pending_move(slot)
+            if move is not None and move.address in fitting:
+                fitting = [move.address]
+            name = best_host(planned, forced or strategy_of(cluster, application, cause), fitting)
+            if name is None:
+                break
+            layout[slot.namespec] = name
+            _add_loading(changed, planned, name, slot.rule.expected_loading)
+        else:
+            return layout
+    return None
+
+
+def _without(cluster: Cluster, slots: Iterable[Slot]) -> Cluster:
+    """Return the cluster without the loading that some programs use or have reserved."""
+    own: Counter[str] = Counter()
+    for slot in slots:
+        for name in {slot.reserved_on, *(run.address for run in slot.live_runs)} - {""}:
+            own[name] += slot.rule.expected_loading
+    changed: dict[str, Host] = {}
+    for name in own.keys() & cluster.hosts.keys():
+        _add_loading(changed, cluster, name, -own[name])
+    return _with_hosts(cluster, changed)
+
+
+def _with_hosts(cluster: Cluster, changed: dict[str, Host]) -> Cluster:
+    return replace(cluster, hosts=ChainMap(changed, cluster.hosts))  # type: ignore[arg-type]
+
+
+def _add_loading(changed: dict[str, Host], cluster: Cluster, name: str, loading: int) -> None:
+    host = cluster.host(name)
+    changed[name] = replace(host, loading=max(0, host.loading + loading))
+
+
+# --- leaving the home ----------------------------------------------------------------------
+
+
+def _departure(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> Status | None:
+    """Return the status of the running programs if their application must leave its home.
+
+    It is OUTDATED if the application can move, and READY with the reason if it cannot.
+    """
+    live = [(slot, slot.run) for slot in slots if slot.run is not None and slot.run.is_active]
+    causes = []
+    for slot, run in live:
+        cause = relocation_cause(cluster, application, slot, run)
+        if cause is not None and not _is_move_within(cluster, application, run, cause):
+            causes.append(cause)
+    cause = max(causes, default=None)
+    # Without a command, a program whose failure strategy does not move it keeps the others there.
+    if cause is None or (cause.kind is CauseKind.SUPERVISORD_DIED and len(causes) < len(live)):
+        return None
+    for slot, _ in live:
+        if slot.desired.is_disabled:
+            return Status(State.READY, Reason.OTHER_DISABLED, slot.namespec, cause)
+    layout = _choose(cluster, application, slots, {slot.namespec: cause for slot, _ in live})
+    hosts = layout.values() if layout is not None else ()
+    if (
+        not hosts
+        or not all(cluster.host(name).accepts_starts for name in hosts)
+        or (cause.kind is CauseKind.MOVE and cause.address not in hosts)
+    ):
+        return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
+    for slot, run in live:
+        if (unmet := slot.first_unmet) is not None:  # that program could not start again
+            state = State.OUTDATED if unmet.is_expected else State.READY
+            return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
+        if cluster.host(run.address).state is not HostState.REPORTING:
+            return Status(State.OUTDATED, Reason.HOST_UNREACHABLE, run.address, cause)
+    return Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
+
+
+def _is_move_within(
+    cluster: Cluster, application: Application, run: RunRecord, cause: Cause
+) -> bool:
+    """Return whether a command moves a program to another host of the same node."""
+    places = {place_of(cluster, application, name) for name in (run.address, cause.address)}
+    return cause.kind is CauseKind.MOVE and len(places) == 1
+
+
+def reason_to_leave(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> Cause | None:
+    """Return the cause for restarting a running application in another home now, or None."""
+    is_busy = any(o.slot.live_runs and o.own_status.state in IN_PROGRESS for o in outcomes)
+    slots = [outcome.slot for outcome in outcomes]
+    is_replaced = any(
+        run.round < application.record.round for slot in slots for run in slot.live_runs
+    )
+    if is_busy or is_replaced or application.moving_application:
+        return None
+    status = _departure(cluster, application, slots)
+    return status.cause if status and status.reason is Reason.APPLICATION_MOVES else None
+
+
+def reason_to_repeat_jobs(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> Cause | None:
+    """Return the cause for a round if programs would start away from their completed init job."""
+    slots = [outcome.slot for outcome in outcomes]
+    jobs = _completed_jobs(application, slots)
+    starts = _due_starts(outcomes)
+    if not jobs or not starts or any(slot.live_runs for slot in slots):
+        return None
+    if _kept_home(cluster, application, outcomes):
+        return None
+    layout = _choose_for_starts(cluster, application, slots, starts) or {}
+    places = {place_of(cluster, application, name) for name in layout.values()}
+    if not all(cluster.host(name).accepts_starts for name in layout.values()):
+        return None
+    for job in jobs if places else ():
+        if place_of(cluster, application, job.address) not in places:
+            return Cause(kind=CauseKind.HOME_CHANGED, address=job.address)
+    return None
+
+
+# --- the steps of `reconcile()` ------------------------------------------------------------
+
+
+def confine(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> list[Outcome]:
+    """Restrict each program to the application's home, which is chosen if necessary.
+
+    Args:
+        outcomes: with the statuses that the slots would have on any host.
+    """
+    slots = [outcome.slot for outcome in outcomes]
+    starts = _due_starts(outcomes)
+    live = [outcome for outcome in outcomes if outcome.slot.live_runs]
+    if live and all(outcome.own_status.state in BEING_STOPPED for outcome in live):
+        return [_after_stop(outcome, live[0]) for outcome in outcomes]
+    if live:
+        home = occupied(cluster, application, slots)[0]
+    else:
+        home = _kept_home(cluster, application, outcomes)
+    if home:
+        slots = _at_home(cluster, application, slots, home)
+    elif starts:
+        layout = _choose_for_starts(cluster, application, slots, starts)
+        slots = _in_layout(cluster, application, slots, layout)
+    departure = _departure(cluster, application, slots)
+    result = []
+    for slot in slots:
+        status = own_status(cluster, application, slot)
+        if departure and slot.live_runs and status.state in (State.READY, State.OUTDATED):
+            status = departure
+        if departure and status is departure and status.reason is Reason.NO_HOST_FITS:
+            result.append(Outcome(replace(slot, home=()), status, status))
+        else:
+            result.append(Outcome(slot, status, status))
+    return result
+
+
+def _after_stop(outcome: Outcome, stopping: Outcome) -> Outcome:
+    """Delay a start while the last programs stop, because the home is chosen only after that."""
+    if outcome.own_status.state not in _NEEDS_HOST:
+        return outcome
+    cause = outcome.own_status.cause
+    status = Status(State.WAITING, Reason.PROGRAM_STOPPING, stopping.slot.namespec, cause)
+    return Outcome(outcome.slot, status, status)
+
+
+def _at_home(
+    cluster: Cluster, application: Application, slots: Sequence[Slot], home: str
+) -> list[Slot]:
+    hosts = _hosts_at(cluster, application, home)
+    return [replace(slot, home=hosts) for slot in slots]
+
+
+def _in_layout(
+    cluster: Cluster, application: Application, slots: Sequence[Slot], layout: _Layout | None
+) -> list[Slot]:
+    if not layout:
+        return [replace(slot, home=()) for slot in slots]
+    home = place_of(cluster, application, next(iter(layout.values())))
+    return [
+        replace(slot, home=(layout[slot.namespec],)) if slot.namespec in layout else slot
+        for slot in _at_home(cluster, application, slots, home)
+    ]
+
+
+def reserve(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> tuple[str, list[Outcome]]:
+    """Return the home to record, and reserve loading for the programs that wait for their turn.
+
+    A home is recorded with the first run in it. Until then the choice can still change, for example
+    while an earlier application starts.
+
+    Args:
+        cluster: with the loading of the runs that have just been assigned.
+    """
+    slots = [outcome.slot for outcome in outcomes]
+    places = occupied(cluster, application, slots) if cluster.may_act else []
+    home = places[0] if places else application.record.home
+    has_begun = any(slot.live_runs for slot in slots) or _kept_home(cluster, application, outcomes)
+    changed: dict[str, Host] = {}
+    planned = _with_hosts(cluster, changed)
+    result = []
+    for outcome in outcomes:
+        slot = outcome.slot
+        name = ""
+        is_waiting = outcome.status.state in (State.WAITING, State.STARTABLE) and not slot.live_runs
+        if has_begun and is_waiting and slot.home:
+            name = next_attempt(planned, application, slot).host or ""
+        if name != slot.reserved_on:
+            for host, sign in ((slot.reserved_on, -1), (name, 1)):
+                if host in cluster.hosts:
+                    _add_loading(changed, planned, host, sign * slot.rule.expected_loading)
+            outcome = replace(outcome, slot=replace(slot, reserved_on=name))
+        result.append(outcome)
+    return home, result
+
+
+def for_request(
+    cluster: Cluster, application: Application, names: Collection[str], cause: Cause
+) -> list[Slot]:
+    """Return the programs that a command starts or restarts, restricted to their future home."""
+    slots = application.slots
+    if places := occupied(cluster, application, [s for s in slots if s.namespec not in names]):
+        confined = _at_home(cluster, application, slots, places[0])
+    else:
+        layout = _choose(cluster, application, slots, dict.fromkeys(names, cause))
+        confined = _in_layout(cluster, application, slots, layout)
+    return [slot for slot in confined if slot.namespec in names]
