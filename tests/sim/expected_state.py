@@ -31,6 +31,7 @@ from supvisors.runs import Instruction
 from tests.checker.history import Ending, History
 from tests.core import reference_model
 from tests.core.taps import Tap
+from tests.sim.formulas import by_formula
 from tests.sim.host import Agent, Host
 from tests.sim.operators import Operators
 from tests.sim.workload import Workload
@@ -243,6 +244,7 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         )
         for group in applications
     ]
+    truth = [by_formula(status, counted, failing, taps, workload) for status in truth]
     return [
         f"{name} shows {one}, the truth is {other}"
         for one, other in zip_longest(view.applications, truth)

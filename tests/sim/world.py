@@ -30,6 +30,7 @@ from tests.sim.expected_state import conflicts, differences, unexplained, unfini
 from tests.sim.failure_detection import ISOLATED_STATES
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
 from tests.sim.floods import with_flood
+from tests.sim.formulas import with_formulas
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
 from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
@@ -104,8 +105,9 @@ class World:
         self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
         names = tuple(self.plan.lists)
         # The text is part of the random seed: changing it changes every recorded run.
-        self.workload = workload or random_workload(
-            Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
+        self.workload = workload or with_formulas(
+            random_workload(Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents),
+            seed,
         )
         if self.plan.may_be_silent:  # there is no master without enough agents
             self.workload = replace(self.workload, quorum=None)
