@@ -342,7 +342,7 @@ class Reconciler:
         group = self._groups[name]
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
-        application = self.application(name, sorted([*dirty, *self._sample(group, dirty, room=0)]))
+        application = self.application(name, sorted([*dirty, *self._sample(name, dirty, room=0)]))
         result = reconcile(cluster, application)
         if result.record != application.record:
             application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
