@@ -6,7 +6,7 @@ State codes are part of the protocol: new ones may be added, but existing ones n
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
@@ -212,6 +212,7 @@ class ProcessInfo:
         restarts: the number of automatic restarts since it was last started in another way.
         again: it is EXITED, and Supervisor is about to restart it automatically.
         timing: its configured timing options.
+        index: `process_num` minus `numprocs_start`, or None if its name does not use `process_num`.
     """
 
     group: str
@@ -225,6 +226,7 @@ class ProcessInfo:
     restarts: int = 0
     again: bool = False
     timing: Timing = DEFAULT_TIMING
+    index: int | None = None
 
     @property
     def namespec(self) -> str:
@@ -332,6 +334,9 @@ ALL_ADDRESSES: Final[Addresses] = ("*",)
 WRAPPING_SELECTOR: Final = "#"
 SELECTORS: Final = (WRAPPING_SELECTOR, "@")
 LABEL_PREFIX: Final = "@"
+#: The limits for the labels of one host, which are part of each of its heartbeats.
+LABELS_MAX: Final = 32
+LABEL_LENGTH_MAX: Final = 64
 
 
 def is_label(entry: str) -> bool:
@@ -474,6 +479,18 @@ class ProcessRule:
         """Whether `#` or `@` selects a single host from `addresses`."""
         return any(entry in SELECTORS for entry in self.addresses[:1])
 
+    def lists(self, host: str, labels: Collection[str]) -> bool:
+        """Return whether `addresses` includes a host with these labels, before `#` or `@` apply."""
+        return (
+            self._lists_all
+            or host in self.addresses
+            or any(LABEL_PREFIX + label in self.addresses for label in labels)
+        )
+
+    @property
+    def _lists_all(self) -> bool:
+        return self.addresses == ALL_ADDRESSES or (self.is_by_index and len(self.addresses) == 1)
+
     def allowed_hosts(
         self, index: int, hosts: Sequence[str], labelled: Mapping[str, Sequence[str]]
     ) -> tuple[str, ...]:
@@ -484,10 +501,9 @@ class ProcessRule:
             hosts: all hosts of the cluster, in roster order.
             labelled: for each label, without its `@`, the hosts that have it, in roster order.
         """
-        entries = self.addresses[1:] if self.is_by_index else self.addresses
-        if self.addresses != ALL_ADDRESSES and (entries or not self.is_by_index):
+        if not self._lists_all:
             named: list[str] = []
-            for entry in entries:
+            for entry in self.addresses:
                 if is_label(entry):
                     named += labelled.get(entry[1:], ())
                 elif entry in hosts:

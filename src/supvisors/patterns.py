@@ -12,6 +12,11 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
+#: The process groups of Supvisors itself. Only supervisord manages them, and no rule matches them.
+OWN_GROUPS: Final = {
+    "supvisors": "the Supvisors agent",
+    "supvisors_http": "the HTTP server of Supvisors",
+}
 LENGTH_MAX: Final = 1_000
 #: The most combinations of alternatives and optional parts that a pattern may have.
 CHOICES_MAX: Final = 1_000

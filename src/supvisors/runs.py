@@ -257,6 +257,8 @@ class Instructions:
             programs that it has, so `autostart` skips a program of these that has no instruction.
         rules_digest: identifies the active rules, so that the plugin can recognise a reload of the
             rules. It is '' if they are unknown.
+        unchecked_patterns: regular expressions that match further `unchecked_groups`. The plugin
+            needs them because it starts a new group before the agent knows its name.
     """
 
     timestamp: int = 0
@@ -264,3 +266,4 @@ class Instructions:
     programs: tuple[Instruction, ...] = ()
     unchecked_groups: tuple[str, ...] = ()
     rules_digest: str = ""
+    unchecked_patterns: tuple[str, ...] = ()

@@ -61,7 +61,7 @@ ALLOWED = {
     ),
     "patterns": _allow(standard=PURE | {"warnings"}),
     "formula": _allow("patterns", standard=PURE),
-    "shared": _allow("runs"),
+    "shared": _allow("patterns runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _allow(
         "model config formula patterns runs",

@@ -29,6 +29,7 @@ NAMES = """
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
     statistics cluster cluster_name cluster_credentials cluster_cert cluster_key cluster_ca consoles
+    labels
     core
 """
 
@@ -51,6 +52,7 @@ GOOD: list[tuple[str, str, Any]] = [
     ("tick_period", "60", 60),
     ("inactivity_ticks", "2", 2),
     ("quorum", "3", 3),
+    ("labels", "@gpu, console,, gpu", ("gpu", "console")),
     ("core", "alpha, beta", ("alpha", "beta")),
     ("directors", "alpha , beta,alpha", ("alpha", "beta")),
     ("starting_strategy", "less_loaded", StartingStrategy.LESS_LOADED),
@@ -77,6 +79,10 @@ GOOD: list[tuple[str, str, Any]] = [
 ]
 
 BAD = [
+    ("labels", "gpu console", "white space"),
+    ("labels", "gpu, @", "empty"),
+    ("labels", "x" * 65, "too long"),
+    ("labels", ",".join(map(str, range(33))), "too many"),
     ("internal_port", "65532", "not in the range from 1 to 65531"),
     ("event_port", "0", "not in the range from 1 to 65535"),
     ("event_port", "65536", "not in the range from 1 to 65535"),

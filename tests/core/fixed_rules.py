@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.model import ApplicationRule, ProcessRule, is_label
 
 _DEFAULT_APPLICATION = ApplicationRule()
 _DEFAULT_PROCESS = ProcessRule()
@@ -28,6 +28,9 @@ class FixedRules:
         self.applications = dict(applications or {})
         for namespec in self._processes:
             self.applications.setdefault(namespec.partition(":")[0], ApplicationRule())
+        self.patterns = ()
+        entries = {entry for rule in self._processes.values() for entry in rule.addresses}
+        self.labels = sorted(entry[1:] for entry in entries if is_label(entry))
 
     def is_managed(self, application: str) -> bool:
         return application in self.applications

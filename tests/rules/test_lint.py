@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.model import process_index
 from supvisors.rules import lint_rules, parse_rules
 from tests.rules.harness import ADDRESSES, FILE, book, in_application
 
@@ -21,7 +22,8 @@ RANK = "<start_sequence>1</start_sequence>"
 
 
 def lint_warnings(text: str, **processes: list[str]) -> list[str]:
-    found = lint_rules(book(text), processes, len(ADDRESSES))
+    indexes = {f"{g}:{name}": process_index(name) for g in processes for name in processes[g]}
+    found = lint_rules(book(text), processes, indexes, ADDRESSES)
     return [str(problem).removeprefix(f"{FILE}:") for problem in found]
 
 
@@ -72,10 +74,27 @@ def test_warns_about_a_rule_that_does_not_fit_the_configuration(
 def test_warns_about_a_process_index_beyond_the_address_list() -> None:
     text = in_application('<program pattern="web_"><addresses>@</addresses></program>')
     assert lint_warnings(text, shop=["web_2", "web_3"]) == [
-        "3: application shop, program pattern web_, addresses = '@': web_3 selects host number "
-        "3, but the hosts are numbered from 0 to 2. Add a host, or use # to begin again with the "
-        "first host."
+        "3: application shop, program pattern web_, addresses = '@': shop:web_3 gets no host, "
+        "because its index 3 is past the end of the list. Add a host, or use # to begin again "
+        "with the first host."
     ]
+
+
+def test_warns_once_about_each_colocated_application_that_gets_no_host() -> None:
+    text = (
+        '<root><application pattern="shop"><distribution>SINGLE_NODE</distribution>'
+        "<addresses>@, alpha, beta</addresses></application></root>"
+    )
+    groups = {name: ["db", "web_7"] for name in ("shop", "shop_2", "shop_3")}
+    first, second = lint_warnings(text, **groups)
+    assert "shop gets no host, because its name does not end in _N" in first
+    assert "shop_3 gets no host, because its index 2 is past" in second
+
+
+def test_warns_about_an_application_pattern_that_matches_no_group() -> None:
+    text = '<root><application pattern="^sh"/>\n<application pattern="^x"/></root>'
+    (warning,) = lint_warnings(text, shop=[])
+    assert warning.startswith("2: application pattern ^x: no group on this host matches")
 
 
 def test_warns_about_an_unknown_application() -> None:
@@ -93,7 +112,7 @@ def test_warns_about_an_unknown_application() -> None:
 def test_the_example_rules_cause_no_warning() -> None:
     rules, warnings = parse_rules(EXAMPLE.read_bytes(), str(EXAMPLE), ADDRESSES)
     assert warnings == ()
-    assert lint_rules(rules, PROGRAMS, len(ADDRESSES)) == ()
+    assert lint_rules(rules, PROGRAMS, {}, ADDRESSES) == ()
     assert sum(map(len, PROGRAMS.values())) == 20
     assert list(rules.applications) == list(PROGRAMS)
 

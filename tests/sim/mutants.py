@@ -110,6 +110,8 @@ def with_rules(change: Callable[[ProcessRule], ProcessRule]) -> type[Core]:
         def __init__(self, rules: RuleBook) -> None:
             self._rules = rules
             self.applications = rules.applications
+            self.patterns = rules.patterns
+            self.labels = rules.labels
 
         def is_managed(self, application: str) -> bool:
             return self._rules.is_managed(application)

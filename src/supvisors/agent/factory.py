@@ -258,6 +258,7 @@ def _core_options(settings: Settings) -> CoreOptions:
         endpoint=(settings.local.host, settings.internal_port) if settings.servers else None,
         changed_digests=_digests(settings, is_growing=True),
         consoles=settings.consoles,
+        labels=settings.labels,
         core=settings.core,
         digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
     )

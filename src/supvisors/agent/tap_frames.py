@@ -64,6 +64,7 @@ class ProcessFrame(msgspec.Struct):
     restarts: int
     again: bool
     timing: tuple[int, int, int]
+    index: int | None = None
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -309,7 +310,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
 
 
 def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
-    """Return the state of a process before an event, with the timing options of `after`."""
+    """Return the state of a process before an event, with the configuration of `after`."""
     state, expected, pid, event_ns, exit_frame, cause, restarts, again = event.was
     return ProcessInfo(
         group=event.group,
@@ -323,6 +324,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         restarts=restarts,
         again=again,
         timing=after.timing if after is not None else DEFAULT_TIMING,
+        index=after.index if after is not None else None,
     )
 
 
@@ -343,6 +345,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         restarts=frame.restarts,
         again=frame.again,
         timing=Timing(*frame.timing),
+        index=frame.index,
     )
 
 

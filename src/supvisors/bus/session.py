@@ -248,6 +248,7 @@ class BusSession:
             roster=None,
             warnings=(),
             probe_secret="",
+            labels=(),
         )
         return self.codec.encode(HeartbeatEnvelope(self._outbox.boot, 0, sent_ms, short))
 

@@ -57,6 +57,8 @@ from supvisors.core.records import (
 )
 from supvisors.model import (
     DIRECTORS_MAX,
+    LABEL_LENGTH_MAX,
+    LABELS_MAX,
     PID_STATES,
     TEXT_LENGTH_MAX,
     ConciliationStrategy,
@@ -165,6 +167,7 @@ def check_heartbeat(heartbeat: Heartbeat) -> None:
     check_range(heartbeat.table_batch, *heartbeat.roster or ())
     check_range(heartbeat.lease_s, maximum=SELF_FENCE_MAX_S)
     check_range(heartbeat.directors_stamp)
+    _check_labels(heartbeat.labels)
     if heartbeat.directors is not None:
         check_names("the list of directors", *(heartbeat.directors.names or [""]))
         _check_directors(heartbeat.directors)
@@ -210,6 +213,11 @@ def check_name_message(message: NameMessage) -> None:
         _check_machine(message.holder)
     elif message.decision != "granted":
         raise InvalidValueError("a name without a holder cannot be denied")
+
+
+def _check_labels(labels: tuple[str, ...]) -> None:
+    if len(labels) > LABELS_MAX or not all(0 < len(each) <= LABEL_LENGTH_MAX for each in labels):
+        raise InvalidValueError("a host has too many labels, or one that is empty or too long")
 
 
 def _check_machine(machine: Machine) -> None:
@@ -480,8 +488,10 @@ def _check_table_record(record: TableRecord) -> None:
         case RulesRecord():
             check_range(record.timestamp, record.applied_ns)
             check_texts(record.digest, record.file)
-        case HostRecord(machine=Machine() as machine):
-            _check_machine(machine)
+        case HostRecord():
+            _check_labels(record.labels)
+            if record.machine is not None:
+                _check_machine(record.machine)
         case VoterRecord():
             check_names("the list of voters", *([host for host, _ in record.voters] or [""]))
 
@@ -557,6 +567,7 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
         check_range(process.pid, maximum=CODE_MAX)
         timing = process.timing
         check_range(timing.startsecs, timing.startretries, timing.stopwaitsecs)
+        check_range(process.index or 0)
         check_process_names("a group or process name", process.group, process.name)
         check_texts(process.cause)
         _check_expected(process.state, process.expected)

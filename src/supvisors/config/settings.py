@@ -64,6 +64,7 @@ class Settings:
         statistics: whether the agent reports resource usage on request.
         cluster_name, cluster_credentials, cluster_cert, cluster_key, cluster_ca: for NATS mode.
         consoles: the members whose commands this director accepts.
+        labels: the tags of this host, without `@`.
         core: the directors of a mesh that vote and may become master; empty for all directors.
         host_aliases: pairs of a `host` or `host:port` in `supvisors_list`, and its entries' names.
         removed: the hosts that were removed from the roster; see `storage/roster_file.py`.
@@ -101,6 +102,7 @@ class Settings:
     cluster_key: str | None = None
     cluster_ca: str | None = None
     consoles: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
     core: tuple[str, ...] = ()
     host_aliases: tuple[tuple[str, tuple[str, ...]], ...] = ()
     removed: tuple[str, ...] = ()

@@ -10,7 +10,13 @@ from typing import Any, Final
 
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.config.cluster import CLUSTER_NAME, MESH, read_cluster, read_cluster_name
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.model import (
+    LABEL_LENGTH_MAX,
+    LABEL_PREFIX,
+    LABELS_MAX,
+    ConciliationStrategy,
+    StartingStrategy,
+)
 from supvisors.shared.state_dir import NONE
 
 PORT_MAX: Final = 65535
@@ -97,6 +103,20 @@ def integer_kind(low: int, high: int, example: int, what: str = "a whole number"
 def port_kind(example: int, high: int = PORT_MAX) -> OptionKind:
     """Return the value type for TCP ports."""
     return integer_kind(1, high, example, "a port")
+
+
+def _read_labels(text: str) -> tuple[str, ...]:
+    entries = filter(None, (entry.strip() for entry in text.split(",")))
+    labels = tuple(dict.fromkeys(entry.removeprefix(LABEL_PREFIX) for entry in entries))
+    if len(labels) > LABELS_MAX:
+        raise ValueError("there are too many labels")
+    if any(len(label) > LABEL_LENGTH_MAX for label in labels):
+        raise ValueError("a label is too long")
+    if not labels or not all(
+        each.isprintable() and re.fullmatch("[^ *#]+", each) for each in labels
+    ):
+        raise ValueError("a label is empty, or contains white space, * or #")
+    return labels
 
 
 def _read_boolean(text: str) -> bool:
@@ -198,6 +218,11 @@ _ADDRESS_LIST = OptionKind(
 )
 _INTERNAL_PORT = port_kind(65001, PORT_MAX - BUS_PORT_OFFSETS[-1])
 _NAMES = OptionKind(read_names, "host names from address_list, separated by commas", "alpha, beta")
+_LABELS = OptionKind(
+    _read_labels,
+    f"up to {LABELS_MAX} names of at most {LABEL_LENGTH_MAX} characters, separated by commas",
+    "console, gpu",
+)
 BOOLEAN = OptionKind(_read_boolean, "true or false", "true")
 _BYTE_SIZE = OptionKind(_read_byte_size, "a number of bytes, which may end in KB, MB or GB", "50MB")
 _USER = OptionKind(_read_word, "the name or UID of a user on this host", "nobody")
@@ -484,5 +509,12 @@ OPTIONS: Final = (
             "Startup waits only for these hosts, so [the others can be switched "
             "off](configuration.md#let-consoles-be-switched-off). Each must be a director."
         ),
+    ),
+    Option(
+        "labels",
+        _LABELS,
+        (),
+        "Tags of this host, which rules refer to as @NAME.",
+        details="See [Choosing hosts](rules.md#choosing-hosts). A leading `@` is dropped.",
     ),
 )

@@ -147,6 +147,7 @@ class CoreOptions:
         endpoint: the host and `internal_port` of this address, which a member reports in NATS mode.
         changed_digests, digests_without_directors: see `Roster`.
         consoles: the members from which operators may control the cluster.
+        labels: the tags of this host, by which rules can select it.
         core: the directors of a mesh that vote and may become master; empty for all directors.
     """
 
@@ -160,6 +161,7 @@ class CoreOptions:
     changed_digests: Digests | None = None
     consoles: Sequence[str] = ()
     digests_without_directors: Digests | None = None
+    labels: tuple[str, ...] = ()
     core: Sequence[str] = ()
 
 
@@ -198,7 +200,12 @@ class Core:
         self._processes = ProcessTable(self._addresses, rules)
         self._publisher = StatusPublisher(self._processes, self._outbox)
         shared = Shared(
-            self._addresses, self._processes, self._publisher, self._outbox, self._clock
+            self._addresses,
+            self._processes,
+            self._publisher,
+            self._outbox,
+            self._clock,
+            options.labels,
         )
         coordinator = Coordinator(
             shared,

@@ -246,6 +246,7 @@ class Heartbeat:
         is_starting: it is a director of members, and is still loading the hosts' processes.
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
         machine: the supervisord that it serves, and where that runs.
+        labels: its option `labels`.
     """
 
     number: int
@@ -284,6 +285,7 @@ class Heartbeat:
     is_starting: bool = False
     machine: Machine | None = None
     removed: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""

@@ -379,6 +379,8 @@ class Orchestrator:
                 self.reconciler.mark(key)
         elif kind == "application" and not self.reconciler.may_act:
             self.reconciler.mark_application(name)
+        elif kind == "host" and self._hosts.has_other_stored_labels(key[2]):
+            self._coordinator.changed |= self._shared.addresses.set_of([key[2]])
 
     def _handle_desired_change(self, record: DesiredState) -> None:
         if not record.name:
@@ -413,8 +415,13 @@ class Orchestrator:
         examined = addresses.of(changed & addresses.all)
         for address in examined:
             self._leases.handle_lease_request(address, self._lease_s_of(address))
+            labels = self._hosts.get(address.name).labels
             if self._hosts.refresh(address):
+                if labels != self._hosts.get(address.name).labels:
+                    self.slots.forget_labels(address)
                 self.reconciler.mark_host(address.name)
+        for namespec in self.slots.take_shifted():
+            self.reconciler.mark_program(namespec)
         self._hosts.introduce_from_table(changed)
         if self._has_taken_over and self._table.is_writable:
             self._hosts.write_records(examined)

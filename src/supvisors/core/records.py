@@ -319,6 +319,7 @@ class HostRecord:
         probe_secret: with which that supervisord answers liveness probes, or '' if it has none.
         machine: the holder of the name; see `core/cluster/identity.py`.
         is_released: an operator has replaced or removed it, so any machine may take the name.
+        labels: those that it last published, which apply while it is down.
     """
 
     address: str
@@ -326,6 +327,7 @@ class HostRecord:
     probe_secret: str = ""
     machine: Machine | None = None
     is_released: bool = False
+    labels: tuple[str, ...] = ()
 
     @property
     def key(self) -> Key:

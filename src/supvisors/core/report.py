@@ -78,6 +78,7 @@ class SelfReport:
         self._coordinator = coordinator
         self._roster = coordinator.roster
         self._endpoint = endpoint
+        self._labels = shared.labels
         self._losses = coordinator.losses
         self._detector = coordinator.detector
         self._tap = tap
@@ -158,6 +159,7 @@ class SelfReport:
             desired_version=self._orchestrator.desired.version if has_version else 0,
             machine=self._coordinator.own_name.machine,
             endpoint=self._endpoint,
+            labels=self._labels,
         )
 
     def _update_peer_sets(self, leads: bool) -> None:
@@ -313,6 +315,7 @@ class SelfReport:
                 *self._coordinator.store.warnings,
                 *views.diagnosis.dead_supervisords(),
                 *(() if is_member else views.diagnosis.warnings()),
+                *(() if is_member else self._orchestrator.slots.unknown_label_warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,
@@ -328,6 +331,7 @@ class SelfReport:
             why_no_master=why_no_master(self._coordinator) if master is None else "",
             directors=self._directors.names,
             lease=self.lease(),
+            labelled=self._orchestrator.slots.labelled,
         )
 
     def lease(self) -> LeaseState | None:

@@ -21,10 +21,18 @@ class RuleBook(Protocol):
 
     @property
     def applications(self) -> Iterable[str]:
-        """The names of the managed applications."""
+        """The applications that the rules name. Use `is_managed` to include the patterns."""
+
+    @property
+    def patterns(self) -> Iterable[str]:
+        """The regular expressions by which the rules match further applications."""
+
+    @property
+    def labels(self) -> Iterable[str]:
+        """The labels that the rules use, without `@`."""
 
     def is_managed(self, application: str) -> bool:
-        """Return whether the rules mention an application."""
+        """Return whether a name or a pattern in the rules matches an application."""
 
     def application(self, name: str) -> ApplicationRule:
         """Return the rule of an application, the default when it is not managed."""
@@ -35,6 +43,8 @@ class RuleBook(Protocol):
 
 class _NoRules:
     applications = ()
+    patterns = ()
+    labels = ()
 
     def is_managed(self, application: str) -> bool:
         return False

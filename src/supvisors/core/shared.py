@@ -21,6 +21,8 @@ class Shared:
     publisher: StatusPublisher
     outbox: Outbox
     clock: Clock
+    #: The option `labels` of this host.
+    labels: tuple[str, ...] = ()
 
     @property
     def reports(self) -> Reports:

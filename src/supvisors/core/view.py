@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from supvisors.core.messages import Absence, Fence
@@ -164,6 +165,8 @@ class ClusterView:
     needs_recovery: bool = False
     is_partial: bool = False
     why_no_master: str = ""
+    #: For each label, the hosts that have it, in roster order.
+    labelled: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

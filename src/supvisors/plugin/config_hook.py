@@ -23,7 +23,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from supervisor.datatypes import name_to_uid
-from supervisor.options import ServerOptions
+from supervisor.options import ProcessConfig, ServerOptions
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.expansion import ExpansionError, expand
@@ -452,6 +452,52 @@ def install(guard: Guard) -> None:
 
     process_groups_from_parser.supvisors = True  # type: ignore[attr-defined]
     ServerOptions.process_groups_from_parser = process_groups_from_parser
+    _install_numbering(guard)
+
+
+def _install_numbering(guard: Guard) -> None:
+    """Make Supervisor's parser record the index of each process, which it would otherwise drop."""
+    original: Callable[..., Any] = ServerOptions.processes_from_section
+
+    @functools.wraps(original)
+    def processes_from_section(
+        self: Any, parser: Any, section: str, group_name: str, klass: Any = None
+    ) -> Any:
+        factory = ConfigFactory(klass)
+        configs = original(self, parser, section, group_name, factory)
+        guard.wrap(factory.number, None)(parser, section)
+        return configs
+
+    ServerOptions.processes_from_section = processes_from_section
+
+
+class ConfigFactory:
+    """Creates the process configurations of one section, and remembers their order.
+
+    Supervisor creates them in the order of `process_num`, but returns them sorted by name.
+
+    Args:
+        klass: Supervisor's class for the configurations, or None for that of a plain program.
+    """
+
+    def __init__(self, klass: Any) -> None:
+        self._klass = klass or ProcessConfig
+        self._created: list[Any] = []
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        self._created.append(self._klass(*args, **kwargs))
+        return self._created[-1]
+
+    def number(self, parser: Any, section: str) -> None:
+        """Store the index in each configuration, if `process_name` uses `process_num`."""
+        if "%(process_num)" in parser.saneget(section, "process_name", "", do_expand=False):
+            for index, config in enumerate(self._created):
+                config.supvisors_index = index
+
+
+def index_of(config: Any) -> int | None:
+    """Return `process_num` minus `numprocs_start`, or None if the process name does not use it."""
+    return getattr(config, "supvisors_index", None)
 
 
 def _escape(value: str) -> str:

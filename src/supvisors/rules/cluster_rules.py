@@ -20,16 +20,12 @@ from supvisors.model import (
     Distribution,
     ProcessRule,
     application_index,
+    is_label,
 )
-from supvisors.patterns import compile_pattern
+from supvisors.patterns import OWN_GROUPS, compile_pattern
 from supvisors.rules.addresses import is_name
 
 HEX_DIGITS: Final = 12
-#: The process groups of Supvisors itself, which only supervisord manages.
-OWN_GROUPS: Final = {
-    "supvisors": "the Supvisors agent",
-    "supvisors_http": "the HTTP server of Supvisors",
-}
 #: The most names whose best pattern is remembered. Other hosts can report any number of names.
 CACHED_NAMES_MAX: Final = 50_000
 _NO_APPLICATION_RULE: Final = ApplicationRule()
@@ -170,6 +166,11 @@ class ClusterRules:
         lists = [managed.rule.addresses for managed in self.declared]
         lists += [each.rule.addresses for managed in self.declared for each in managed.programs]
         return frozenset(entry for entries in lists for entry in entries)
+
+    @property
+    def labels(self) -> list[str]:
+        """The labels that the rules use, sorted and without `@`."""
+        return sorted(entry[1:] for entry in self.address_entries if is_label(entry))
 
     @property
     def host_names(self) -> frozenset[str]:

@@ -7,9 +7,9 @@ from typing import Final
 
 from supvisors.config import ConfigProblem
 from supvisors.formula import parse_formula
-from supvisors.model import process_index
+from supvisors.model import NO_INDEX, is_label
 from supvisors.patterns import compile_pattern
-from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
+from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, in_file_order, join, name_hint
 
@@ -17,13 +17,17 @@ _ELSEWHERE: Final = ". Ignore this if it exists only on other hosts"
 
 
 def lint_rules(
-    rules: ClusterRules, processes: Mapping[str, Sequence[str]], address_count: int
+    rules: ClusterRules,
+    processes: Mapping[str, Sequence[str]],
+    indexes: Mapping[str, int],
+    hosts: Sequence[str] | None,
 ) -> tuple[ConfigProblem, ...]:
     """Compare the rules with a host's processes, and return warnings sorted by line.
 
     Args:
         processes: the process names of each group.
-        address_count: the length of the address list, for checking `#`.
+        indexes: the index of each process for `#` and `@`, by namespec.
+        hosts: the names of all hosts, or None if they are unknown.
     """
     diagnostics = Diagnostics(rules.file)
     for managed in rules.declared:
@@ -36,10 +40,11 @@ def lint_rules(
             diagnostics.add_warning(managed.line, managed.path, problem, hint)
             continue
         names = list(dict.fromkeys(name for group in groups for name in processes[group]))
-        _check_programs(managed, names, address_count, diagnostics)
+        _check_programs(managed, names, diagnostics)
         _check_start_sequences(managed, names, diagnostics)
         _check_requires(managed, names, processes, diagnostics)
         _check_formula(managed, names, diagnostics)
+    _check_indexes(rules, indexes, hosts, diagnostics)
     return in_file_order(diagnostics.warnings)
 
 
@@ -85,7 +90,7 @@ def _check_formula(
 
 
 def _check_programs(
-    managed: ManagedApplication, names: Sequence[str], address_count: int, diagnostics: Diagnostics
+    managed: ManagedApplication, names: Sequence[str], diagnostics: Diagnostics
 ) -> None:
     applicable = {name: managed.program_of(name) for name in names}
     for program in managed.programs:
@@ -101,27 +106,42 @@ def _check_programs(
             diagnostics.add_warning(
                 program.line, program.path, problem, "Remove the rule, or correct its pattern"
             )
-        else:
-            governed = [name for name in names if applicable[name] is program]
-            _check_indexes(program, governed, address_count, diagnostics)
 
 
 def _check_indexes(
-    program: Program, names: Sequence[str], address_count: int, diagnostics: Diagnostics
+    rules: ClusterRules,
+    indexes: Mapping[str, int],
+    hosts: Sequence[str] | None,
+    diagnostics: Diagnostics,
 ) -> None:
-    """Warn about processes for which `@` selects no host."""
-    if program.rule.addresses != ("@",):
-        return
-    for name in names:
-        if (index := process_index(name)) >= address_count:
+    """Warn about the applications and processes for which `#` or `@` selects no host."""
+    reported = set()
+    for namespec, own_index in indexes.items():
+        group, _, name = namespec.partition(":")
+        managed = rules.application_of(group)
+        rule = rules.process(group, name)
+        if managed is None or not rule.is_by_index:
+            continue
+        is_colocated = rule.address_index is not None
+        subject = group if is_colocated else namespec
+        index = own_index if rule.address_index is None else rule.address_index
+        # Only the running cluster knows which hosts have a label.
+        is_known = hosts is not None and not any(map(is_label, rule.addresses))
+        if index == NO_INDEX:
+            problem = f"{group} gets no host, because its name does not end in _N or -N with N >= 1"
+            hint = f"Rename the group, or remove {rule.addresses[0]}"
+        elif is_known and not rule.allowed_hosts(own_index, hosts or (), {}):
             problem = (
-                f"{name} selects host number {index}, but the hosts are numbered from 0 to "
-                f"{address_count - 1}"
+                f"{subject} gets no host, because its index {index} is past the end of the list"
             )
             hint = "Add a host, or use # to begin again with the first host"
-            diagnostics.add_warning(
-                program.line, join(program.path, "addresses"), problem, hint, "@"
-            )
+        else:
+            continue
+        if subject not in reported:
+            reported.add(subject)
+            element = managed if is_colocated else managed.program_of(name) or managed
+            path = join(element.path, "addresses")
+            diagnostics.add_warning(element.line, path, problem, hint, ", ".join(rule.addresses))
 
 
 def _check_start_sequences(

@@ -13,7 +13,6 @@ from supvisors import patterns
 from supvisors.model import SELECTORS, Addresses, CheckKind
 from supvisors.rules.addresses import cycles, expand, is_name, normalize
 from supvisors.rules.checks import CHECK_ELEMENTS, read_check
-from supvisors.rules.cluster_rules import OWN_GROUPS
 from supvisors.rules.diagnostics import Diagnostics, file_of, join, name_hint
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
@@ -92,7 +91,7 @@ class _Reader:
         self._reject_duplicates(models)
         self._reject_duplicates(applications)
         for application in applications:
-            if not application.is_pattern and (own := OWN_GROUPS.get(application.name)):
+            if not application.is_pattern and (own := patterns.OWN_GROUPS.get(application.name)):
                 problem = f"this group is {own}, which rules cannot manage"
                 self.diagnostics.add_error(
                     application.line, application.path, problem, "Remove this rule"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Any, Final, TypeVar
 
+from supvisors.patterns import compile_pattern
 from supvisors.runs import (
     CONCLUDED_PHASES,
     ExecutionId,
@@ -66,11 +67,21 @@ def instructions_from_json(content: Any) -> Instructions:
     programs = _object(content).get("programs", [])
     if not isinstance(programs, list):
         raise ValueError("'programs' is not a list")
-    groups = content.get("unchecked_groups", [])
-    if not isinstance(groups, list) or not all(isinstance(name, str) for name in groups):
-        raise ValueError("'unchecked_groups' is not a list of names")
+    groups = _strings(content, "unchecked_groups")
+    patterns = _strings(content, "unchecked_patterns")
+    for pattern in patterns:
+        compile_pattern(pattern)
     parsed = tuple(_build(Instruction, _object(each)) for each in programs)
-    return _build(Instructions, content, programs=parsed, unchecked_groups=tuple(groups))
+    return _build(
+        Instructions, content, programs=parsed, unchecked_groups=groups, unchecked_patterns=patterns
+    )
+
+
+def _strings(content: dict[str, Any], key: str) -> tuple[str, ...]:
+    values = content.get(key, [])
+    if not isinstance(values, list) or not all(isinstance(each, str) for each in values):
+        raise ValueError(f"'{key}' is not a list of strings")
+    return tuple(values)
 
 
 def _object(content: Any) -> dict[str, Any]:

@@ -17,6 +17,7 @@ from dataclasses import replace
 from enum import Enum, auto
 from typing import Any, Final, Literal
 
+from supvisors.patterns import OWN_GROUPS, Pattern, compile_pattern
 from supvisors.runs import (
     ACTIVE_PHASES,
     CheckOutcome,
@@ -86,6 +87,7 @@ class RunTracker:
         self._may_override_stops = True
         self._instructions: dict[str, Instruction] = {}
         self._unchecked_groups: tuple[str, ...] = ()
+        self._unchecked_patterns: list[Pattern] = []
         self._reports: dict[str, ProgramReport] = {}
         self._changed: dict[str, None] = {}
         #: The highest generation of any run of each program. It ends all earlier stops.
@@ -158,6 +160,7 @@ class RunTracker:
         self._instructions = {each.namespec: each for each in instructions.programs}
         self._may_override_stops = instructions.may_override_stops
         self._unchecked_groups = instructions.unchecked_groups
+        self._unchecked_patterns = list(map(compile_pattern, instructions.unchecked_patterns))
         self._managed_stops = None
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
         is_reload = self._rules_digest not in ("", instructions.rules_digest)
@@ -631,7 +634,10 @@ class RunTracker:
 
     def _is_unchecked(self, namespec: str) -> bool:
         group = namespec.partition(":")[0]
-        return namespec not in self._instructions and group in self._unchecked_groups
+        if namespec in self._instructions or group in OWN_GROUPS:
+            return False
+        matches = (pattern.matches(group) for pattern in self._unchecked_patterns)
+        return group in self._unchecked_groups or any(matches)
 
     def _local_run(self, namespec: str, origin: Origin, generation: int = 0) -> Run:
         return Run(self.incarnation, self.report(namespec).highest_run_id + 2, origin, generation)

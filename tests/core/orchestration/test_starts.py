@@ -183,7 +183,7 @@ def test_unschedulable_process_is_fatal_with_a_reason_for_each_host() -> None:
     it = ManagedCluster({"shop:web_7": ProcessRule(start_sequence=1, addresses=("@",))})
     assert it.pending() == []
     assert it.status("shop:web_7").state is S.FATAL
-    assert "alpha is not among the addresses in its rule" in it.why("shop:web_7").decided
+    assert "alpha is not selected: @ in its rule selects none" in it.why("shop:web_7").decided
 
 
 def test_program_with_instances_each_starts_on_every_host_without_a_conflict() -> None:

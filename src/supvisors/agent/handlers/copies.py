@@ -11,10 +11,9 @@ from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.control import AGENT, HTTP_SERVER
 from supvisors.agent.handlers.lookup import name_of
 from supvisors.api.results import CopiesBody, CopyBody
-from supvisors.core.reconciler.placement import allowed
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, replica_name
-from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState
+from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState, process_index
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.
 LISTED_MAX: Final = 5
@@ -66,6 +65,7 @@ class _Expectation:
         view = context.view
         self._rules = context.rules
         self._hosts = [each.address_name for each in view.addresses]
+        self._labelled = view.labelled
         self._up = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING}
         self._desired_states = {
             each.name: each.wanted for each in view.intents if each.kind == "process"
@@ -100,7 +100,9 @@ class _Expectation:
                 return None
         if rule.single:
             return 1
-        named = {each.address for each in reports} & set(allowed(rule, info.name, self._hosts))
+        index = next((each.info.index for each in reports if each.info.index is not None), None)
+        allowed = rule.allowed_hosts(process_index(info.name, index), self._hosts, self._labelled)
+        named = {each.address for each in reports}.intersection(allowed)
         return sum(
             self._desired_states.get(replica_name(name, host)) not in HELD
             for host in named

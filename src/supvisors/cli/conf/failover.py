@@ -21,7 +21,6 @@ from supvisors.model import (
     RunningFailureStrategy,
     StartingFailureStrategy,
     is_label,
-    process_index,
 )
 from supvisors.plugin.config_hook import SECTION
 from supvisors.rules import ClusterRules
@@ -191,6 +190,7 @@ class _Application:
         self.name = group
         self._managed = managed
         self._hosts = hosts
+        self._indexes = reading.indexes
         self._has_autostart = any(each == group for _, each in reading.autostarted)
         self._programs = {name: managed.program_of(name) for name in names}
         self._rules = {name: rules.process(group, name) for name in names}
@@ -243,6 +243,8 @@ class _Application:
             value = ", ".join(rule.addresses)
             problem = f"<addresses>{value}</addresses> allows no second host"
             fix = "List at least two hosts in <addresses>, or remove the element"
+            if rule.is_by_index:
+                fix = f"Remove {rule.addresses[0]} from <addresses>, or remove the element"
             yield _Cause(Reason.ONE_ALLOWED_HOST, problem, fix)
         if rule.running_failure_strategy is RunningFailureStrategy.CONTINUE:
             problem = "running_failure_strategy is CONTINUE (the default), which restarts nothing"
@@ -289,7 +291,7 @@ class _Application:
             return None
         if self._hosts is None:
             return None if rule.is_by_index else frozenset(rule.addresses)
-        return frozenset(rule.allowed_hosts(process_index(name), self._hosts, {}))
+        return frozenset(rule.allowed_hosts(self._indexes[f"{self.name}:{name}"], self._hosts, {}))
 
     def _is_pinned(self, name: str) -> bool:
         allowed = self._allowed_hosts(name)

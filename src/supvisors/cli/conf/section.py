@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
@@ -285,9 +284,7 @@ def _check_rules_files(
         return RulesFindings(None, error.problems, error.warnings)
     if reading is None:
         return RulesFindings(rules, (), warnings)
-    mismatches = lint_rules(
-        rules, reading.processes, len(names) if names is not None else sys.maxsize
-    )
+    mismatches = lint_rules(rules, reading.processes, reading.indexes, names)
     errors = self_fence_errors(rules, settings) if settings is not None else ()
     errors += tuple(_autostarted_without_lease(reading, rules))
     warnings = (*warnings, *mismatches, *_autostarted(reading, rules))

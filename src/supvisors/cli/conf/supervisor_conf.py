@@ -26,12 +26,15 @@ from supervisor.options import (
 )
 
 from supvisors.config.classic import ClassicContext
+from supvisors.model import namespec, process_index
 from supvisors.plugin.config_hook import (
     HTTP_SECTION,
     PROGRAM_SECTION,
+    ConfigFactory,
     ExpandedOptions,
     collect,
     collect_http_options,
+    index_of,
     temporary_directory,
     working_directory,
 )
@@ -67,6 +70,7 @@ class ParsedConf:
         collected: the expanded options of `[supvisors]`.
         http_sections: the options of the Supvisors HTTP server and its hooks, by section.
         processes: the process names by group name, without Supvisors' own programs.
+        indexes: the index of each process for `#` and `@`, by namespec.
         autostarted: the names of the processes with `autostart`, by section and group.
         server_count: the number of `[unix_http_server]` and `[inet_http_server]` sections.
         servers: Supervisor's settings for those servers; empty if a section is invalid.
@@ -83,6 +87,7 @@ class ParsedConf:
     http_sections: dict[str, dict[str, Any]]
     identifier: str
     processes: dict[str, tuple[str, ...]]
+    indexes: dict[str, int]
     autostarted: dict[tuple[str, str], tuple[str, ...]]
     server_count: int
     servers: tuple[Mapping[str, Any], ...]
@@ -126,6 +131,7 @@ def read(file: str, *, added: str = "") -> ParsedConf:
         http_sections=reader.http_sections(),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
+        indexes=reader.indexes,
         autostarted=reader.autostarted,
         server_count=reader.server_count,
         servers=tuple(reader.servers),
@@ -190,6 +196,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self._added = added
         self.parser: Any = None
         self.errors: list[SupervisorError] = []
+        self.indexes: dict[str, int] = {}
         self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
@@ -280,7 +287,12 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self, parser: Any, section: str, group_name: str, klass: Any = None
     ) -> Any:
         original = super()._processes_from_section
-        configs = self._attempt((section,), original, parser, section, group_name, klass)
+        factory = ConfigFactory(klass)
+        configs = self._attempt((section,), original, parser, section, group_name, factory)
+        factory.number(parser, section)
+        for config in configs:
+            index = process_index(config.name, index_of(config))
+            self.indexes[namespec(group_name, config.name)] = index
         if names := tuple(config.name for config in configs if config.autostart):
             self.autostarted[section, group_name] = names
         return configs

@@ -22,12 +22,13 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.observe import fenced_s
-from supvisors.core.reconciler.placement import Obstacle, allowed, obstacle
+from supvisors.core.reconciler.placement import Obstacle, obstacle
 from supvisors.core.reconciler.status import RESTARTS_MAX, START_TIMEOUT_S
 from supvisors.core.records import Cause, CauseKind
 from supvisors.model import (
     BY_AUTOSTART,
     BY_COMMAND,
+    NO_INDEX,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
@@ -422,7 +423,7 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
     if host not in cluster.hosts:
         return "is not a host of the cluster"
     if not is_allowed(cluster, slot, host):
-        return "is not among the addresses in its rule"
+        return _why_not_allowed(cluster, slot, host)
     known = cluster.host(host)
     found = obstacle(cluster, slot, host, failed_hosts)
     if found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
@@ -447,8 +448,19 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
 
 def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:
     """Return whether a program's rule allows it to run on a host."""
-    hosts = tuple(cluster.hosts) if slot.rule.is_by_index else (host,)
-    return host in allowed(slot.rule, slot.namespec.partition(":")[2], hosts)
+    if slot.rule.is_by_index:
+        return host == slot.selected_host or host in slot.candidates
+    return slot.rule.lists(host, cluster.host(host).labels)
+
+
+def _why_not_allowed(cluster: Cluster, slot: Slot, host: str) -> str:
+    rule = slot.rule
+    if not rule.is_by_index or not rule.lists(host, cluster.host(host).labels):
+        return "is not among the addresses in its rule"
+    if rule.address_index == NO_INDEX:
+        return "is not selected, because the name of the application does not end in _N or -N"
+    selected = slot.selected_host or "none, because the index is past the end of the list"
+    return f"is not selected: {rule.addresses[0]} in its rule selects {selected}"
 
 
 _UNAVAILABLE: Final[Mapping[HostState, str]] = {

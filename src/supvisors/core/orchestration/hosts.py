@@ -49,6 +49,7 @@ class Hosts:
         self._table = coordinator.table
         self._desired = desired
         self._probe_secret = probe_secret
+        self._own_labels = shared.labels
         self._unfollowed_since_s: dict[str, float] = {}
         self._orphaned_since_s: dict[str, float] = {}
         self.by_name: dict[str, Host] = {}
@@ -86,6 +87,7 @@ class Hosts:
             pending=before.pending,
             renewed_s=0.0 if state is HostState.REPORTING else self.renewed_s.get(name, 0.0),
             node=entry.host if entry is not None and entry.host != name else "",
+            labels=self._labels(address, state),
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(address, not is_stable)
@@ -128,6 +130,21 @@ class Hosts:
         if epoch is None or address is self._addresses.local or address.is_orphaned:
             return True
         return address.heartbeat is not None and address.heartbeat.vote == epoch
+
+    def _labels(self, address: Address, state: HostState) -> tuple[str, ...]:
+        """Return the labels that a host publishes or, while it is away, those in the table."""
+        if address is self._addresses.local:
+            return self._own_labels
+        record = self._record(address.name)
+        is_present = state in (HostState.REPORTING, HostState.LATE)
+        if address.heartbeat is not None and (is_present or record is None):
+            return address.heartbeat.labels
+        return record.labels if record is not None else ()
+
+    def has_other_stored_labels(self, name: str) -> bool:
+        """Return whether the table's labels for a host differ from those in use."""
+        record = self._record(name)
+        return record is not None and record.labels != self.get(name).labels
 
     def _state(self, address: Address) -> HostState:
         coordinator = self._coordinator
@@ -209,7 +226,7 @@ class Hosts:
             secret = self._probe_secret if is_local else address.secret
             reported = address.heartbeat.machine if address.heartbeat is not None else None
             machine = self._coordinator.own_name.machine if is_local else reported
-            record = HostRecord(address.name, host.incarnation, secret, machine)
+            record = HostRecord(address.name, host.incarnation, secret, machine, labels=host.labels)
             if machine is None and address.liveness.relay is not None:
                 record = replace(record, machine=self._coordinator.holders.holder(address))
             if host.state is HostState.REPORTING and record != self._record(address.name):

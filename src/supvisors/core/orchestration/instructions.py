@@ -19,7 +19,7 @@ from supvisors.core.orchestration.explain import describe
 from supvisors.core.outputs import InstructPlugin
 from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES
 from supvisors.core.records import Cause
-from supvisors.core.rulebook import RuleBook
+from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.model import CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Run, RunCommand
@@ -63,6 +63,7 @@ class HostInstructions:
     ) -> None:
         self._rules_digest = rules_digest
         self._local = shared.addresses.local
+        self._labels = shared.labels
         self._processes = shared.processes
         self._reports = shared.reports
         self._outbox = shared.outbox
@@ -105,9 +106,12 @@ class HostInstructions:
             self._sent_timestamp = timestamp
             is_trusted = self._directors.is_trusted(self._local.name)
             programs = tuple(self._instructions.values())
-            groups = tuple(self._processes.rules.applications) if self._directors.is_member else ()
+            unchecked = self._processes.rules if self._directors.is_member else NO_RULES
+            groups = tuple(unchecked.applications)
             digest = self._rules_digest() or "none"
-            instructions = Instructions(timestamp, is_trusted, programs, groups, digest)
+            instructions = Instructions(
+                timestamp, is_trusted, programs, groups, digest, tuple(unchecked.patterns)
+            )
             self._outbox.emit(InstructPlugin(instructions))
         self._stop_runs()
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.reconciler.model import Cluster, Host, Slot
-from supvisors.core.reconciler.placement import allowed
 from supvisors.core.records import (
     ApplicationRecord,
     Assignment,
@@ -18,6 +17,7 @@ from supvisors.core.records import (
     slot_key,
 )
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import (
     ALL_ADDRESSES,
@@ -25,6 +25,7 @@ from supvisors.model import (
     ApplicationRule,
     ConciliationStrategy,
     StartingStrategy,
+    process_index,
 )
 from supvisors.runs import ProgramReport
 
@@ -65,6 +66,13 @@ class Slots:
         self._starting = starting
         self._conciliation = conciliation
         self._candidates: dict[str, tuple[str, ...]] = {}
+        #: For each program with `#` or `@` that has been evaluated, the selected host or ''.
+        self._selected: dict[str, str] = {}
+        self._roster = coordinator.roster
+        self._roster_version = self._addresses.all, self._roster.mark
+        self._ordered: tuple[str, ...] | None = None
+        self._labelled: dict[str, tuple[str, ...]] | None = None
+        self._has_shifted = False
         self.hosts = hosts
         self.ending: Cause | None = None
         self.elected_s: float | None = None
@@ -158,6 +166,7 @@ class Slots:
             changed_s,
             stop_wait_s,
             _start_times_ms(process) if process is not None and process.in_conflict else {},
+            selected_host=self._selected.get(namespec, ""),
         )
 
     def _longest_stop_s(self, process: Process, names: Sequence[str], default_s: int) -> int:
@@ -169,6 +178,63 @@ class Slots:
     def forget_candidates(self, namespec: str) -> None:
         """Drop the cached hosts that can run a program, after its rule or its hosts changed."""
         self._candidates.pop(namespec, None)
+        if self._processes.find(namespec) is None:
+            self._selected.pop(namespec, None)
+
+    def forget_labels(self, address: Address) -> None:
+        """Drop everything that was derived from the labels of a host, after they changed."""
+        self._labelled = None
+        self._has_shifted = True
+        for process in self._processes.known_to(address):
+            self.forget_candidates(process.namespec)
+
+    def take_shifted(self) -> list[str]:
+        """Return the programs whose `#` or `@` may select another host than at the last call."""
+        version = self._addresses.all, self._roster.mark
+        if version != self._roster_version:
+            self._roster_version = version
+            self._ordered = None
+            self._labelled = None
+        elif not self._has_shifted:
+            return []
+        self._has_shifted = False
+        shifted = list(self._selected)
+        self._selected.clear()
+        for namespec in shifted:
+            self.forget_candidates(namespec)
+        return shifted
+
+    @property
+    def _names(self) -> tuple[str, ...]:
+        """The hosts in roster order, which unlike the local order is the same on every director."""
+        if self._ordered is None:
+            names = dict.fromkeys((*(e.name for e in self._roster.all()), *self._addresses.names))
+            self._ordered = tuple(name for name in names if self._addresses.get(name) is not None)
+        return self._ordered
+
+    @property
+    def labelled(self) -> Mapping[str, tuple[str, ...]]:
+        """For each label, the hosts that have it, in roster order."""
+        if self._labelled is None:
+            found: dict[str, list[str]] = {}
+            for name in self._names:
+                for label in self._labels_of(name):
+                    found.setdefault(label, []).append(name)
+            self._labelled = {label: tuple(names) for label, names in found.items()}
+        return self._labelled
+
+    def unknown_label_warnings(self) -> Iterator[str]:
+        """Yield a warning for each label that the rules use and no host has."""
+        for label in self._processes.rules.labels:
+            if label not in self.labelled:
+                yield (
+                    f"the rules use the label @{label}, which no host has. Hint: add it to the "
+                    "option 'labels' of a host and restart that supervisord, or correct the name "
+                    "in the rules"
+                )
+
+    def _labels_of(self, host: str) -> tuple[str, ...]:
+        return self.hosts[host].labels if host in self.hosts else ()
 
     def _all(self, namespec: str) -> tuple[str, ...]:
         if namespec not in self._candidates:
@@ -176,11 +242,36 @@ class Slots:
             if process is None:
                 return ()
             having = [address.name for address in sorted(process.infos)]
-            if process.rule.addresses != ALL_ADDRESSES:
-                named = allowed(process.rule, process.name, self._addresses.names)
-                having = [name for name in named if name in having]
+            if process.rule.is_by_index:
+                having = self._select_by_index(process)
+            elif process.rule.addresses != ALL_ADDRESSES:
+                named = process.rule.allowed_hosts(0, self._names, self.labelled)
+                installed = set(having)
+                having = [name for name in named if name in installed]
             self._candidates[namespec] = tuple(having)
         return self._candidates[namespec]
+
+    def _select_by_index(self, process: Process) -> list[str]:
+        """Return the hosts that have a program and that its `#` or `@` selects.
+
+        That is one host or none, unless the hosts number the process differently. The index that a
+        member reports then applies only to that member, so that it cannot move the process off
+        another host.
+        """
+        reported = {address.name: info.index for address, info in sorted(process.infos.items())}
+        # The index is missing for a host that is known only from the table.
+        numbered = {host: index for host, index in reported.items() if index is not None}
+        trusted = (index for host, index in numbered.items() if self._directors.is_trusted(host))
+        default = process_index(process.name, next(trusted, None))
+        indexes = {host: numbered.get(host, default) for host in reported}
+        selected = {
+            index: "".join(process.rule.allowed_hosts(index, self._names, self.labelled))
+            for index in {default, *indexes.values()}
+        }
+        found = [host for host, index in indexes.items() if selected[index] == host]
+        usual = next(iter(numbered.values()), default)
+        self._selected[process.namespec] = found[0] if found else selected[usual]
+        return found
 
     def _replica_candidates(self, namespec: str, host: str) -> tuple[str, ...]:
         process = self._processes.find(namespec)
@@ -189,16 +280,21 @@ class Slots:
 
     def _is_allowed(self, namespec: str, host: str) -> bool:
         rule = self._processes.program_rule(namespec)
-        name = namespec.partition(":")[2]
-        is_any = rule.addresses == ALL_ADDRESSES
-        return is_any or host in allowed(rule, name, self._addresses.names)
+        if rule.is_by_index:
+            return host in self._all(namespec)
+        return rule.lists(host, self._labels_of(host))
 
     def accepts_reports(self, namespec: str, host: str) -> bool:
         """Return whether a host's reports on a program are used.
 
-        A member's reports are used only if a rule allows the program on that member.
+        A member's reports are used only if a rule allows the program on that member, or did so when
+        a run began there whose end has not been reported.
         """
-        return self._directors.is_trusted(host) or self._is_allowed(namespec, host)
+        if self._directors.is_trusted(host) or self._is_allowed(namespec, host):
+            return True
+        assignment = self.assignment(self.key_at(namespec, host))
+        runs = (assignment.run, *assignment.others) if assignment is not None else ()
+        return any(run.address == host and (run.is_alive or run.is_presumed) for run in runs)
 
     def _reports_of(self, key: Key) -> dict[str, ProgramReport]:
         _, namespec, replica = key

@@ -51,6 +51,7 @@ class Host:
         pending: the number of its pending runs.
         renewed_s: unless it reports, when this agent last renewed its lease; otherwise 0.
         node: its host string in the roster, or '' if that equals its name.
+        labels: its option `labels`. They only explain why it is not among a slot's candidates.
     """
 
     state: HostState = HostState.LOST
@@ -62,6 +63,7 @@ class Host:
     pending: int = 0
     renewed_s: float = 0.0
     node: str = ""
+    labels: tuple[str, ...] = ()
 
 
 _REMOVED_HOST: Final = Host()
@@ -131,6 +133,7 @@ class Slot:
         home: the hosts to which `reconcile()` has restricted a program of a colocated application.
             It is empty if the application fits nowhere, and None if there is no restriction.
         reserved_on: the host whose loading includes this program while it waits to start, or ''.
+        selected_host: the host that `#` or `@` selects, even if it lacks the program, or ''.
     """
 
     namespec: str
@@ -147,6 +150,7 @@ class Slot:
     requires_depth: int = 0
     home: tuple[str, ...] | None = None
     reserved_on: str = ""
+    selected_host: str = ""
 
     @property
     def key(self) -> Key:

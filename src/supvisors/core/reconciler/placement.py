@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from enum import StrEnum
 from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.records import Cause, CauseKind
-from supvisors.model import ProcessRule, StartingStrategy, process_index
+from supvisors.model import StartingStrategy
 from supvisors.runs import Phase
 
 LOADING_MAX: Final = 100
@@ -45,11 +45,6 @@ class Obstacle(StrEnum):
     NOT_HOME = "not_home"
     #: The host would fit, and will probably be available in a moment.
     LATE = "late"
-
-
-def allowed(rule: ProcessRule, process_name: str, hosts: Sequence[str]) -> tuple[str, ...]:
-    """Return those of the cluster's hosts that a rule allows, in its order of preference."""
-    return rule.allowed_hosts(process_index(process_name), hosts, {})
 
 
 def obstacle(

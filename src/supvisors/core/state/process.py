@@ -337,4 +337,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         change.restarts,
         change.again,
         before.timing if before is not None else DEFAULT_TIMING,
+        before.index if before is not None else None,
     )

@@ -14,6 +14,7 @@ from supervisor import events
 from supervisor.states import ProcessStates, SupervisorStates
 
 from supvisors.plugin.agent_program import is_agent
+from supvisors.plugin.config_hook import index_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
@@ -244,6 +245,7 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "restarts": reported.restarts,
         "again": reported.again,
         "timing": [int(config.startsecs), int(config.startretries), int(config.stopwaitsecs)],
+        "index": index_of(config),
     }
 
 
