@@ -126,3 +126,11 @@ def test_stop_is_remembered_when_another_caller_later_removes_the_group(is_manag
     runs.remove([WEB], caller=2)
     assert last(runs).phase is Phase.STOPPED_LOCALLY
     assert runs.autostart(WEB) is (Rejection.STOPPED if is_managed else None)
+
+
+def test_a_member_does_not_autostart_a_new_group_that_a_pattern_manages() -> None:
+    runs = tracker()
+    runs.instruct(Instructions(unchecked_patterns=("^s",)))
+    assert runs.autostart("store_2:new") is Rejection.UNCHECKED
+    assert runs.autostart("unmanaged:new") is None
+    assert runs.autostart("supvisors_http:supvisors_http") is None
