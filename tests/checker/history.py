@@ -51,6 +51,8 @@ class Configuration:
         core: the directors of a mesh that vote; empty if all directors do.
         quorum: the option of that name; None for its default.
         programs: the rule of each managed program. All other programs are unmanaged.
+        labels: the labels of each host that has some.
+        indexes: `process_num` minus `numprocs_start`, for the programs whose name uses the former.
     """
 
     hosts: tuple[str, ...]
@@ -61,6 +63,8 @@ class Configuration:
     quorum: int | None = None
     conciliation: ConciliationStrategy = ConciliationStrategy.USER
     deadlines: Deadlines = Deadlines()
+    labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    indexes: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def voters(self) -> tuple[str, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -12,6 +13,7 @@ from tests.checker.history import (
     NEVER,
     Action,
     Command,
+    Configuration,
     Ending,
     FaultKind,
     History,
@@ -208,7 +210,7 @@ class Cluster:
         for program, rule in self.configuration.programs.items():
             application = self.configuration.applications[application_of(program)]
             runs = [run for run in self.history.runs if run.program == program]
-            allowed = _allowed_hosts(program, rule, self.configuration.hosts)
+            allowed = _allowed_hosts(program, rule, self.configuration)
             for hosts in [allowed] if rule.single else [(host,) for host in allowed]:
                 yield Slot(
                     program=program,
@@ -304,9 +306,22 @@ def _applies(command: Command, slot: Slot) -> bool:
     return slot.program in command.targets
 
 
-def _allowed_hosts(program: str, rule: ProcessRule, hosts: tuple[str, ...]) -> tuple[str, ...]:
-    if rule.addresses == ("*",):
-        return hosts
-    if rule.addresses == ("#",):
-        return (hosts[int(program[len(program.rstrip("0123456789")) :] or 0) % len(hosts)],)
-    return tuple(host for host in hosts if host in rule.addresses)
+def _allowed_hosts(
+    program: str, rule: ProcessRule, configuration: Configuration
+) -> tuple[str, ...]:
+    """Follow docs/rules.md, without the code that the master uses for the same purpose."""
+    listed: list[str] = []
+    for entry in [each for each in rule.addresses if each not in ("#", "@")] or ["*"]:
+        for host in configuration.hosts:
+            names = ["*", host, *(f"@{label}" for label in configuration.labels.get(host, ()))]
+            if entry in names and host not in listed:
+                listed.append(host)
+    number = re.search(r"\d+$", program)
+    index = configuration.indexes.get(program, int(number[0]) if number else 0)
+    if rule.address_index is not None:
+        index = rule.address_index
+    if "#" in rule.addresses:
+        listed = [listed[index % len(listed)]] if listed and index >= 0 else []
+    elif "@" in rule.addresses:
+        listed = [listed[index]] if 0 <= index < len(listed) else []
+    return tuple(host for host in configuration.hosts if host in listed)

@@ -103,6 +103,16 @@ def test_agent_leaves_unmanaged_programs_and_forbidden_hosts_alone() -> None:
     assert "cause/outside-rules" in history.violations()
 
 
+@pytest.mark.parametrize(("host", "is_allowed"), [("beta", False), ("gamma", True)])
+def test_agent_starts_a_program_only_on_the_host_that_its_index_selects(
+    host: str, is_allowed: bool
+) -> None:
+    labels = {"beta": ("gpu",), "gamma": ("gpu",)}
+    history = Builder({DB: rule(addresses=("#", "@gpu"))}, labels=labels, indexes={DB: 3})
+    history.run(DB, host, 1)
+    assert ("cause/outside-rules" not in history.violations()) == is_allowed
+
+
 # --- one copy ---------------------------------------------------------------------------------
 
 

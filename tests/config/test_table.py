@@ -29,8 +29,7 @@ NAMES = """
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
     statistics cluster cluster_name cluster_credentials cluster_cert cluster_key cluster_ca consoles
-    labels
-    core
+    core labels
 """
 
 GOOD: list[tuple[str, str, Any]] = [
@@ -79,10 +78,10 @@ GOOD: list[tuple[str, str, Any]] = [
 ]
 
 BAD = [
-    ("labels", "gpu console", "white space"),
-    ("labels", "gpu, @", "empty"),
-    ("labels", "x" * 65, "too long"),
-    ("labels", ",".join(map(str, range(33))), "too many"),
+    ("labels", "gpu console", "a label is empty, or contains white space, * or #"),
+    ("labels", "gpu, @", "a label is empty, or contains white space, * or #"),
+    ("labels", "x" * 65, "a label is too long"),
+    ("labels", ",".join(map(str, range(33))), "there are too many labels"),
     ("internal_port", "65532", "not in the range from 1 to 65531"),
     ("event_port", "0", "not in the range from 1 to 65535"),
     ("event_port", "65536", "not in the range from 1 to 65535"),

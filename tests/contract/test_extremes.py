@@ -93,7 +93,7 @@ def samples() -> list[Any]:
     snapshot = peer.fetched().peer_list
     head = (NAME, snapshot.tap_boot, snapshot.tap_seq + 1)
     end = ExitFacts(1, 9, 5)
-    infos = (ProcessInfo("shop", "web", S.RUNNING, pid=7, event_ns=1, exit=end),)
+    infos = (ProcessInfo("shop", "web", S.RUNNING, pid=7, event_ns=1, exit=end, index=1),)
     run = Run(snapshot.tap_boot, 3, Origin.MANUAL, 1, phase=Phase.RUNNING, has_started=True)
     running = (ProgramReport("shop:web", 3, run),)
     stopped = replace(run, phase=Phase.STOPPED_LOCALLY, is_alive=False, stopped_at=1)

@@ -17,26 +17,30 @@ class FixedRules:
         processes: the process rules by namespec.
         applications: the application rules by name. An application is also managed if one of its
             processes has a rule.
+        has_patterns: list the applications in `patterns` instead of in `applications`.
     """
 
     def __init__(
         self,
         processes: Mapping[str, ProcessRule] | None = None,
         applications: Mapping[str, ApplicationRule] | None = None,
+        *,
+        has_patterns: bool = False,
     ) -> None:
         self._processes = dict(processes or {})
-        self.applications = dict(applications or {})
+        self._applications = dict(applications or {})
         for namespec in self._processes:
-            self.applications.setdefault(namespec.partition(":")[0], ApplicationRule())
-        self.patterns = ()
+            self._applications.setdefault(namespec.partition(":")[0], ApplicationRule())
+        self.applications = () if has_patterns else tuple(self._applications)
+        self.patterns = tuple(f"^{name}$" for name in self._applications if has_patterns)
         entries = {entry for rule in self._processes.values() for entry in rule.addresses}
         self.labels = sorted(entry[1:] for entry in entries if is_label(entry))
 
     def is_managed(self, application: str) -> bool:
-        return application in self.applications
+        return application in self._applications
 
     def application(self, name: str) -> ApplicationRule:
-        return self.applications.get(name, _DEFAULT_APPLICATION)
+        return self._applications.get(name, _DEFAULT_APPLICATION)
 
     def process(self, application: str, name: str) -> ProcessRule:
         return self._processes.get(f"{application}:{name}", _DEFAULT_PROCESS)

@@ -172,6 +172,7 @@ class Tap:
             cause,
             restarts,
             again,
+            index=before.index if before is not None else None,
         )
         self.track(self.known[group, name])
         self.number += 1
@@ -227,7 +228,10 @@ class Tap:
         self.boot = boot
         self.seq = 0
         self.number = 0
-        self.known = {key: ProcessInfo(*key, ProcessState.STOPPED) for key in self.known}
+        self.known = {
+            key: ProcessInfo(*key, ProcessState.STOPPED, index=info.index)
+            for key, info in self.known.items()
+        }
         self.runs = RunTracker(boot, self.wall_ns, self.is_connected)
 
     def _forget(self, group: str) -> None:

@@ -144,5 +144,5 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
 @pytest.mark.parametrize(("page", "text"), blocks("xml"))
 def test_documented_rules_parse_without_warnings(page: str, text: str) -> None:
     rules, warnings = parse_rules(text.encode(), page, ("alpha", "beta", "gamma"))
-    assert rules.applications
+    assert rules.declared
     assert warnings == ()

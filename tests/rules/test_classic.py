@@ -148,7 +148,7 @@ def test_models_and_aliases_are_looked_up_in_the_referring_file_first() -> None:
         ("a.xml", "alias here"),
     ]
     assert parse_rules(rules.text, FILE, None)[0].digest == rules.digest
-    assert [(each.file, each.line) for each in lint_rules(rules, {"a": ["x"]}, 3)] == [
+    assert [(each.file, each.line) for each in lint_rules(rules, {"a": ["x"]}, {}, None)] == [
         ("b.xml", 2),
         ("c.xml", 2),
     ]

@@ -105,5 +105,5 @@ def test_entries_and_operands_that_this_host_lacks_are_warnings() -> None:
     formula = "<operational_status>'w.*' and 'bd'</operational_status>"
     web = program("web", 1, ":db, :bd, mail, mail:queue, mail:qeue, stor")
     rules = book(root(application("shop", formula, web)))
-    found = lint_rules(rules, {"shop": ["web", "db"], "mail": ["queue"]}, 3)
+    found = lint_rules(rules, {"shop": ["web", "db"], "mail": ["queue"]}, {}, None)
     assert [warning.value for warning in found] == [":bd", "mail:qeue", "stor", "'w.*' and 'bd'"]

@@ -275,6 +275,7 @@ class Agent:
                 is_batched=True,
                 topology=setting.topology,
                 core=setting.core,
+                labels=setting.workload.labels.get(host.address, ()),
                 consoles=host.cluster
                 or [name for name in setting.addresses if name not in setting.directors],
             ),

@@ -135,6 +135,8 @@ def describe(history: History) -> Iterator[str]:
     configuration = history.configuration
     voters = " ".join(configuration.voters)
     yield f"voters {voters}, quorum {configuration.quorum}, {configuration.conciliation}"
+    if configuration.labels:
+        yield f"labels {configuration.labels}, indexes {configuration.indexes}"
     for name, application in configuration.applications.items():
         yield f"{name}: sequence {application.start_sequence}"
     for name, rule in configuration.programs.items():

@@ -507,7 +507,11 @@ class Supervisord:
     # --- helpers ---------------------------------------------------------------------------
 
     def _new_infos(self, group: str) -> tuple[ProcessInfo, ...]:
-        return tuple(ProcessInfo(group, name, S.STOPPED) for name in self._workload.groups[group])
+        indexes = self._workload.indexes
+        return tuple(
+            ProcessInfo(group, name, S.STOPPED, index=indexes.get(f"{group}:{name}"))
+            for name in self._workload.groups[group]
+        )
 
     def _add_processes(self, infos: Iterable[ProcessInfo]) -> None:
         for info in infos:

@@ -68,6 +68,9 @@ class Workload:
         manual_actions: the probability that `supervisorctl` starts or stops a managed program.
         updates: the probability that `supervisorctl` adds, removes or updates a group.
         command_interval_s: the mean time between two commands; 0 for no random commands.
+        labels: the option of that name, by host.
+        indexes: by namespec, the index of each process whose name uses `process_num`.
+        has_patterns: the rules match the applications by pattern instead of by name.
     """
 
     programs: Mapping[Key, Program]
@@ -80,10 +83,15 @@ class Workload:
     manual_actions: float = 0.0
     updates: float = 0.0
     command_interval_s: float = 0.0
+    labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    indexes: Mapping[str, int] = field(default_factory=dict)
+    has_patterns: bool = False
 
     @cached_property
     def rules(self) -> RuleBook:
-        return FixedRules(self.process_rules, self.application_rules)
+        return FixedRules(
+            self.process_rules, self.application_rules, has_patterns=self.has_patterns
+        )
 
     @cached_property
     def groups(self) -> Mapping[str, tuple[str, ...]]:

@@ -22,6 +22,7 @@ from tests.checker import history as recorded
 from tests.checker.check import check
 from tests.checker.report import Report
 from tests.memory_bus import DeliveryRule
+from tests.sim.addresses import with_addresses
 from tests.sim.clones import FIRST_CLONE_SEED, CloneNetwork, Clones
 from tests.sim.director_changes import DirectorChanges
 from tests.sim.durability import Durability
@@ -106,7 +107,13 @@ class World:
         names = tuple(self.plan.lists)
         # The text is part of the random seed: changing it changes every recorded run.
         self.workload = workload or with_formulas(
-            random_workload(Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents),
+            with_addresses(
+                random_workload(
+                    Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
+                ),
+                names,
+                seed,
+            ),
             seed,
         )
         if self.plan.may_be_silent:  # there is no master without enough agents
@@ -166,6 +173,8 @@ class World:
             quorum=self.workload.quorum,
             conciliation=self.workload.policy.conciliation,
             deadlines=DEADLINES,
+            labels=self.workload.labels,
+            indexes=self.workload.indexes,
         )
 
     def _make_network(self) -> DeliveryRule:

@@ -215,6 +215,12 @@ def check_name_message(message: NameMessage) -> None:
         raise InvalidValueError("a name without a holder cannot be denied")
 
 
+def _check_host_record(record: HostRecord) -> None:
+    _check_labels(record.labels)
+    if record.machine is not None:
+        _check_machine(record.machine)
+
+
 def _check_labels(labels: tuple[str, ...]) -> None:
     if len(labels) > LABELS_MAX or not all(0 < len(each) <= LABEL_LENGTH_MAX for each in labels):
         raise InvalidValueError("a host has too many labels, or one that is empty or too long")
@@ -489,9 +495,7 @@ def _check_table_record(record: TableRecord) -> None:
             check_range(record.timestamp, record.applied_ns)
             check_texts(record.digest, record.file)
         case HostRecord():
-            _check_labels(record.labels)
-            if record.machine is not None:
-                _check_machine(record.machine)
+            _check_host_record(record)
         case VoterRecord():
             check_names("the list of voters", *([host for host, _ in record.voters] or [""]))
 

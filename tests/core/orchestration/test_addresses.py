@@ -74,7 +74,7 @@ def test_the_crash_of_a_process_on_a_member_that_has_lost_its_label_is_handled()
     set_labels(it, "gamma")
     set_labels(it, "beta", "gpu")
     assert it.run_for(3) == []
-    it.report_states("gamma", WEB, S.EXITED, expected=False)
+    it.report_states(WEB, "gamma", S.EXITED, expected=False)
     assert it.run_for(15) == ["start shop:web at beta"]
 
 

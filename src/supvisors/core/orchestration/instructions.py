@@ -205,7 +205,7 @@ class HostInstructions:
                 assigned_to=location.address,
                 is_stopped_elsewhere=location.stopped_at >= max(1, desired.start.timestamp),
             )
-        is_excluded = not rule.is_by_index and not rule.allowed_hosts(0, [self._local.name], {})
+        is_excluded = not rule.lists(self._local.name, self._labels)
         strategy = rule.running_failure_strategy
         ends_cluster = strategy in CLUSTER_STRATEGIES and not is_excluded
         reports_crashes = (
