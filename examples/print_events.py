@@ -29,6 +29,9 @@ class PrintEvents(SupvisorsEventInterface):
     def on_process_status(self, data: dict[str, Any]) -> None:
         self.print_event("process", data)
 
+    def on_health_status(self, data: dict[str, Any]) -> None:
+        self.print_event("health", data)
+
     def on_process_event(self, data: dict[str, Any]) -> None:
         self.print_event("event", data)
 

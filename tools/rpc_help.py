@@ -10,9 +10,9 @@ SUMMARIES = {
     "get_status": (
         "Return a consistent snapshot of the whole cluster.\n"
         "\n"
-        "The keys `supvisors`, `addresses`, `applications` and `processes` hold the statuses.\n"
-        "`master` is the name of the master, or empty if there is none. `warnings` is a list of\n"
-        "warning messages."
+        "The keys `supvisors`, `addresses`, `applications`, `processes` and `health` hold the\n"
+        "statuses. `master` is the name of the master, or empty if there is none. `warnings` is a\n"
+        "list of warning messages."
     ),
     "get_supvisors_state": (
         "Return the state of the cluster, with the same keys as a `supvisors` event."

@@ -596,6 +596,8 @@ class ProcessEvent:
 class HealthStatus:
     """Body of a `health` message: the result of the health checks of one process on one host.
 
+    NONE is published when the process stops being checked, and is never stored or listed.
+
     Attributes:
         reason: why the process is WAITING, LATE or UNHEALTHY, otherwise ''.
     """
@@ -606,6 +608,23 @@ class HealthStatus:
     state: HealthState
     reason: str = ""
 
+    @property
+    def namespec(self) -> str:
+        return namespec(self.application_name, self.process_name)
+
+    def cleared(self) -> HealthStatus:
+        """Return the status NONE for the same process and host."""
+        return HealthStatus(
+            self.application_name, self.process_name, self.address, HealthState.NONE
+        )
+
 
 #: Any message of the event interface.
-Body = SupvisorsStatus | AddressStatus | ApplicationStatus | ProcessStatus | ProcessEvent
+Body = (
+    SupvisorsStatus
+    | AddressStatus
+    | ApplicationStatus
+    | ProcessStatus
+    | ProcessEvent
+    | HealthStatus
+)

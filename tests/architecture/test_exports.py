@@ -15,6 +15,7 @@ UTILS = {
     "APPLICATION_STATUS_HEADER": "application",
     "PROCESS_STATUS_HEADER": "process",
     "PROCESS_EVENT_HEADER": "event",
+    "HEALTH_STATUS_HEADER": "health",
 }
 
 #: What the Python snippet of the specification uses after `import *`.

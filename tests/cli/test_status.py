@@ -10,6 +10,9 @@ import pytest
 from rich.console import Console
 
 from supvisors.cli.commands.status import show_status
+from supvisors.cli.show.selection import select
+from supvisors.model import HealthState, HealthStatus
+from supvisors.wire import body_as_dict
 
 NOW_MS = 1_769_860_800_000
 
@@ -255,3 +258,39 @@ def test_a_running_host_is_not_shown_as_absent() -> None:
     alpha, beta = shown(changed(absent=["alpha", "beta"]))[3:5]
     assert "absent" not in alpha
     assert "absent" in beta
+
+
+def with_health(**states: str) -> dict[str, Any]:
+    """Return a status in which `station:camera` has the given health on each host."""
+    health = [
+        HealthStatus("station", "camera", host, HealthState[state], f"why {host}")
+        for host, state in states.items()
+    ]
+    return changed(health=list(map(body_as_dict, health)), intents=[])
+
+
+def camera_rows(status: dict[str, Any]) -> list[str]:
+    return [" ".join(line.split()[1:]) for line in shown(status) if line.startswith("station:cam")]
+
+
+def test_each_copy_shows_its_own_health_and_the_reason() -> None:
+    assert camera_rows(with_health(alpha="WAITING", beta="WAITING")) == [
+        "RUNNING (waiting) 1/1 alpha 812 1 day, 1:00:05 why alpha",
+        "STARTING 1/1 beta 77 0:00:02",
+    ]
+    assert camera_rows(with_health(alpha="READY")) == camera_rows(with_health())
+
+
+def test_a_process_with_many_copies_shows_the_worst_health() -> None:
+    status = with_health(alpha="LATE", beta="UNHEALTHY", gamma="READY")
+    status["copies"]["station:camera"]["hosts"] = []
+    (row,) = camera_rows(status)
+    assert row.startswith("RUNNING (unhealthy) ")
+    assert row.endswith(" on beta: why beta")
+
+
+@pytest.mark.parametrize(("state", "count"), [("WAITING", 0), ("LATE", 1), ("UNHEALTHY", 1)])
+def test_only_late_and_unhealthy_match_failed(state: str, count: int) -> None:
+    part = select(with_health(alpha=state), (), (), failed=True)
+    assert sum(body["process_name"] == "camera" for body in part["processes"]) == count
+    assert len(part["health"]) == count

@@ -18,6 +18,8 @@ from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessEvent,
     ProcessState,
     ProcessStatus,
@@ -38,6 +40,7 @@ BODIES: Final[dict[str, Body]] = {
     "application": ApplicationStatus("web", ApplicationState.STARTING, major_failure=True),
     "process": ProcessStatus("web", "nginx", ProcessState.RUNNING, addresses=("alpha", "bêta")),
     "event": ProcessEvent("web", "nginx", ProcessState.RUNNING, True, 1_700_000_000, 42, "alpha"),
+    "health": HealthStatus("web", "nginx", "alpha", HealthState.LATE, "connection refused"),
 }
 
 
@@ -124,6 +127,9 @@ class Recorder(SupvisorsEventInterface):
 
     def on_process_event(self, data: dict[str, Any]) -> None:
         self._record("event", data)
+
+    def on_health_status(self, data: dict[str, Any]) -> None:
+        self._record("health", data)
 
     def _record(self, header: str, data: dict[str, Any]) -> None:
         self.threads.add(threading.current_thread())

@@ -18,7 +18,7 @@ NOTIFICATIONS: dict[str, Notification] = {
     "removed application": Vanished("web", ""),
 }
 ALL = set(NOTIFICATIONS)
-OF_WEB = {"application", "process", "event", "removed process", "removed application"}
+OF_WEB = {"application", "process", "event", "health", "removed process", "removed application"}
 
 
 @pytest.mark.parametrize(
@@ -36,13 +36,16 @@ OF_WEB = {"application", "process", "event", "removed process", "removed applica
         ),
         (EventFilter(applications=frozenset({"web"})), OF_WEB),
         (EventFilter(applications=frozenset({"db"})), set()),
-        (EventFilter(processes=frozenset({"web:nginx"})), {"process", "event", "removed process"}),
+        (
+            EventFilter(processes=frozenset({"web:nginx"})),
+            {"process", "event", "health", "removed process"},
+        ),
         (
             EventFilter(processes=frozenset({"web:*", "db:pg"})),
-            {"process", "event", "removed process"},
+            {"process", "event", "health", "removed process"},
         ),
         (EventFilter(processes=frozenset({"web:php"})), set()),
-        (EventFilter(addresses=frozenset({"alpha"})), {"address", "process", "event"}),
+        (EventFilter(addresses=frozenset({"alpha"})), {"address", "process", "event", "health"}),
         (EventFilter(addresses=frozenset({"bêta"})), {"process"}),
         (EventFilter(frozenset({"event"}), addresses=frozenset({"alpha"})), {"event"}),
     ],

@@ -18,6 +18,7 @@ HEADERS = {
     "application_status": b"application",
     "process_status": b"process",
     "process_event": b"event",
+    "health_status": b"health",
 }
 
 each_kind = pytest.mark.parametrize("kind", HEADERS)

@@ -26,7 +26,7 @@ TIMEOUT_S: Final = 120.0
 #: The polling interval, long enough to leave CPU time to the client programs.
 POLL_S: Final = 0.05
 #: The keys that identify the application or process in a status message.
-_NAMES: Final = ("application_name", "process_name")
+_NAMES: Final = ("application_name", "process_name", "address")
 #: Messages with this header contain timestamps, so their bodies always differ.
 _CHANGES_ALWAYS: Final = "address"
 

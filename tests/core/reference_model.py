@@ -10,6 +10,8 @@ from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -104,6 +106,7 @@ class Folded:
     addresses: dict[str, AddressStatus] = field(default_factory=dict)
     applications: dict[str, ApplicationStatus] = field(default_factory=dict)
     processes: dict[Key, ProcessStatus] = field(default_factory=dict)
+    health: dict[tuple[str, str], HealthStatus] = field(default_factory=dict)
 
     def fold(self, body: Body) -> None:
         match body:
@@ -115,6 +118,10 @@ class Folded:
                 self.applications[body.application_name] = body
             case ProcessStatus():
                 self.processes[body.application_name, body.process_name] = body
+            case HealthStatus(state=HealthState.NONE):
+                del self.health[body.namespec, body.address]
+            case HealthStatus():
+                self.health[body.namespec, body.address] = body
 
     def last(self, body: Body) -> Body | None:
         """Return the last received status of the object that `body` describes."""
@@ -127,4 +134,6 @@ class Folded:
                 return self.applications.get(body.application_name)
             case ProcessStatus():
                 return self.processes.get((body.application_name, body.process_name))
+            case HealthStatus():
+                return self.health.get((body.namespec, body.address), body.cleared())
         return None

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.agent.handlers.queries import metrics
 from supvisors.core import Core
 from supvisors.core.inputs import Input
-from supvisors.model import ApplicationStatus, Body, ProcessRule
+from supvisors.model import ApplicationStatus, Body, HealthStatus, ProcessRule
 from supvisors.model import HealthState as H
 from supvisors.model import ProcessState as S
+from supvisors.wire import header_of
 from tests.core.stage import changed, stage
 from tests.core.taps import as_received, bodies, started, tap
 
@@ -67,3 +69,47 @@ def test_failed_check_on_a_lost_host_no_longer_counts() -> None:
     beta.heartbeats = False
     it.seconds(20)
     assert flags(it.core) == (False, False)
+    assert [b for b in bodies(it.outputs) if isinstance(b, HealthStatus)] == [
+        HealthStatus("shop", "web", "beta", H.LATE),
+        HealthStatus("shop", "web", "beta", H.NONE),
+    ]
+    beta.heartbeats = True
+    it.seconds(2)
+    it.handle_input(beta.fetched())
+    assert it.core.view().health == (HealthStatus("shop", "web", "beta", H.LATE),)
+
+
+def test_each_change_is_published_once_between_the_process_and_its_application() -> None:
+    alpha = tap(web="RUNNING", db="RUNNING")
+    core = started(alpha)
+    waiting = HealthStatus("shop", "web", "alpha", H.WAITING, "refused")
+    assert publish(core, alpha.health(WEB, H.WAITING, "refused")) == [waiting]
+    assert publish(core, alpha.health(WEB, H.WAITING, "refused")) == []
+    assert len(publish(core, alpha.health(WEB, H.WAITING, "timed out"))) == 1
+    publish(core, alpha.health(WEB, H.LATE))
+    published = publish(core, alpha.change("shop", "web", S.STOPPING))
+    assert list(map(header_of, published)) == ["event", "process", "health", "application"]
+    assert published[2] == waiting.cleared()
+    assert core.view().health == ()
+
+
+def test_only_failed_checks_cause_a_warning() -> None:
+    alpha = tap(web="RUNNING")
+    core = started(alpha)
+    publish(core, alpha.health(WEB, H.WAITING, "refused"))
+    assert core.view().warnings == ()
+    publish(core, alpha.health(WEB, H.UNHEALTHY, "liveness: refused"))
+    (warning,) = core.view().warnings
+    assert warning.startswith("shop:web is RUNNING (unhealthy) on alpha: liveness: refused. Hint")
+
+
+def test_metrics_cover_only_the_local_processes_that_have_checks() -> None:
+    alpha = tap(web="RUNNING", db="STOPPED", log="RUNNING")
+    beta = tap("beta", web="RUNNING")
+    core = started(alpha, beta, rules={"shop:db": ProcessRule(memory_limit_bytes=1)})
+    publish(core, alpha.health(WEB, H.READY))
+    publish(core, beta.health(WEB, H.LATE))
+    assert metrics(core.peer_list("alpha"), core.rules, None, None).health == [
+        ("shop", "db", "NONE", 0),
+        ("shop", "web", "READY", 0),
+    ]

@@ -86,6 +86,7 @@ def test_status_queries_return_the_state_of_a_single_host(shared: LiveHost) -> N
         "addresses": [{key: address[key] for key in address if key not in dated}],
         "applications": rpc.get_all_applications_info(),
         "processes": rpc.get_all_process_info(),
+        "health": [],
         "plans": [],
         "intents": [],
         "absent": [],

@@ -58,6 +58,7 @@ def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
         "addresses",
         "applications",
         "processes",
+        "health",
         "plans",
         "intents",
         "absent",

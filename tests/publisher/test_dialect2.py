@@ -5,7 +5,13 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-from supvisors.model import ApplicationState, ApplicationStatus, ProcessState
+from supvisors.model import (
+    ApplicationState,
+    ApplicationStatus,
+    HealthState,
+    HealthStatus,
+    ProcessState,
+)
 from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import (
     HeartbeatMessage,
@@ -225,3 +231,14 @@ def test_200_clients_that_connect_while_events_are_published_miss_nothing() -> N
         published += 200
         harness.until(all_read)
         assert [joiner.gaps for joiner in joiners if joiner.gaps] == []
+
+
+def test_health_is_sequenced_from_its_first_message_and_none_leaves_the_snapshot() -> None:
+    with publisher_harness() as harness:
+        assert "health" not in snapshot_of(harness, *HEADERS).positions.seqs
+        alpha, beta = (HealthStatus("g", "n", host, HealthState.READY) for host in ("a", "b"))
+        for body in (alpha, beta, alpha.cleared()):
+            harness.publish(body)
+        snapshot = snapshot_of(harness, *HEADERS, slot=1)
+        assert snapshot.statuses == ((beta, None),)
+        assert snapshot.positions.seqs["health"] == 3

@@ -17,11 +17,13 @@ from supvisors.core.reconciler.model import Reason, Slot, State
 from supvisors.core.reconciler.observe import is_stopped_by_operator
 from supvisors.core.view import HELD, ProcessExplanation, replica_name
 from supvisors.model import (
+    FAILED_HEALTH,
     PRESENT_STATES,
     AddressState,
     ApplicationState,
     ApplicationStatus,
     ConciliationStrategy,
+    HealthStatus,
     ProcessRule,
     ProcessState,
     ProcessStatus,
@@ -227,6 +229,10 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
     for key in sorted(expected.keys() | shown.keys()):
         if expected.get(key) != shown.get(key):
             return [f"{name} shows {shown.get(key)}, the truth is {expected.get(key)}"]
+    health = {each for tap in taps for each in _health_of(tap)}
+    differing = health ^ set(view.health)
+    if wrong := [h for h in differing if (h.application_name, h.process_name) not in uncertain]:
+        return [f"{name} shows the health {view.health}, the truth differs in {wrong}"]
     if uncertain or view.plans:
         return []
     statuses = [status for status in expected.values() if status is not None]
@@ -237,6 +243,10 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         for name, rule in workload.process_rules.items()
         if any(tap.address not in drained for tap in lacks(name, rule, taps))
     }
+    for each in health:
+        if each.state in FAILED_HEALTH:
+            rule = workload.rules.process(each.application_name, each.process_name)
+            failing[each.namespec] = rule.required
     counted = [_counted(status, done) for status in statuses]
     truth = [
         _failing(
@@ -262,6 +272,15 @@ def has_completed(history: History, namespec: str) -> bool:
         and all(other.start_s <= run.end_s for other in runs if is_single or other.host == run.host)
         for run in runs
     )
+
+
+def _health_of(tap: Tap) -> list[HealthStatus]:
+    """Return the health that a supervisord has recorded for its processes, unless it is NONE."""
+    return [
+        HealthStatus(info.group, info.name, tap.address, run.health, run.health_reason)
+        for info in tap.known.values()
+        if (run := tap.runs.run(info.namespec)) is not None and run.health
+    ]
 
 
 def _is_shown_done(why: ProcessExplanation) -> bool:

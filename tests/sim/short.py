@@ -30,6 +30,7 @@ from supvisors.core.outputs import (
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
+    HealthStatus,
     ProcessEvent,
     ProcessInfo,
     ProcessStatus,
@@ -128,6 +129,8 @@ def _body(value: object) -> str:
             return f"process {name} {value.state.name} on {_names(value.addresses)}"
         case ProcessEvent():
             return f"event {value.group}:{value.name} {value.state.name} from {value.address}"
+        case HealthStatus():
+            return f"health {value.namespec} {value.state.name} on {value.address}"
     return ""
 
 

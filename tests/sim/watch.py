@@ -245,6 +245,7 @@ class Watch:
             (sorted(folded.addresses.values(), key=_name), sorted(view.addresses, key=_name)),
             (processes, known),
             (applications, list(view.applications)),
+            (set(folded.health.values()), set(view.health)),
         ]
         for published, shown in pairs:
             if published != shown:

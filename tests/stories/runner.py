@@ -19,6 +19,7 @@ from supvisors.model import (
     ApplicationStatus,
     Body,
     ExitFacts,
+    HealthStatus,
     ProcessEvent,
     ProcessInfo,
     ProcessRule,
@@ -223,3 +224,5 @@ def format_body(body: Body) -> str:
             line = f"event {body.group}:{body.name} {body.state.name}"
             line += f"{' unexpected' * (not body.expected)} now={body.now_s} pid={body.pid}"
             return f"{line} from {body.address}"
+        case HealthStatus():
+            return f"health {body.namespec} {body.state.name} on {body.address}"

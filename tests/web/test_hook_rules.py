@@ -10,7 +10,14 @@ import pytest
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HookSettings, parse_hook
-from supvisors.model import AddressState, AddressStatus, ProcessState, ProcessStatus
+from supvisors.model import (
+    AddressState,
+    AddressStatus,
+    HealthState,
+    HealthStatus,
+    ProcessState,
+    ProcessStatus,
+)
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.cluster_watch import ClusterWatch
@@ -28,7 +35,7 @@ class Watcher:
     def __init__(self, name: str) -> None:
         self.name = name
         self.cluster = Cluster()
-        self.watch = ClusterWatch(self.cluster, ["address", "process", "warnings"], {})
+        self.watch = ClusterWatch(self.cluster, ["address", "process", "health", "warnings"], {})
         self.sent: list[Notification] = []
         for each in "abcd":
             self.address(5, each, "RUNNING")
@@ -169,3 +176,21 @@ def test_damaged_hook_state_file_resets_the_cursor_to_report_an_event_gap(
 ) -> None:
     (tmp_path / "hooks.json").write_text(text)
     assert str(HookStore(str(tmp_path), Log()).state.after) == "lost-0~lost-0"
+
+
+def test_health_is_notified_for_each_host_when_its_state_changes() -> None:
+    watcher = Watcher("a")
+    for host, state, reason in [
+        ("b", "LATE", "refused"),
+        ("b", "LATE", "timed out"),
+        ("c", "LATE", ""),
+        ("b", "LATE", "refused"),
+        ("b", "READY", ""),
+    ]:
+        status = HealthStatus("shop", "db", host, HealthState[state], reason)
+        watcher.sent += watcher.watch.handle_status(9000, status)
+    assert watcher.texts == [
+        "shop:db is LATE on b (refused)",
+        "shop:db is LATE on c",
+        "shop:db is READY on b",
+    ]

@@ -14,6 +14,8 @@ from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessEvent,
     ProcessState,
     ProcessStatus,
@@ -67,6 +69,9 @@ def bodies() -> st.SearchStrategy[Body]:
         ),
         _statuses(),
         _events(),
+        st.builds(
+            HealthStatus, st.text(), st.text(), st.text(), st.sampled_from(HealthState), st.text()
+        ),
     )
 
 

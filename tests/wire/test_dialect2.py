@@ -38,7 +38,14 @@ from supvisors.wire.dialect2 import (
     process_item,
 )
 from supvisors.wire.dialect2_decode import decode
-from supvisors.wire.requests import HEARTBEAT_TOPIC, MARK, REMOVED, SEQUENCED, TOPICS
+from supvisors.wire.requests import (
+    ALWAYS_SEQUENCED,
+    HEARTBEAT_TOPIC,
+    MARK,
+    REMOVED,
+    SEQUENCED,
+    TOPICS,
+)
 from tests.wire.strategies import bodies
 from tests.wire.vectors import SCHEMAS, WIRE, load
 
@@ -229,7 +236,7 @@ def test_metadata_structs_have_the_keys_of_the_schema() -> None:
         ("removed", dialect2.Gone),
     ]:
         assert tuple(definitions[name]["properties"]) == tuple(kind.__annotations__)
-    assert tuple(definitions["stand"]["properties"]["seqs"]["required"]) == SEQUENCED
+    assert tuple(definitions["stand"]["properties"]["seqs"]["required"]) == ALWAYS_SEQUENCED
 
 
 TOPICS_AND_NOISE: Final = st.one_of(

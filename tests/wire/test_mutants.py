@@ -63,6 +63,18 @@ MUTANTS: Final = (
         "            for name in [n for n in self._processes if n.startswith(gone.application)]:\n"
         "                del self._processes[name]\n",
     ),
+    mutant(
+        "the health NONE is stored",
+        "cluster",
+        "if status.state is not HealthState.NONE:",
+        "if True:",
+    ),
+    mutant(
+        "health that a snapshot lacks is kept",
+        "synchroniser",
+        "in self._cluster.health_missing_in(keys):",
+        "in ():",
+    ),
     # --- streams
     mutant(
         "an answer that nobody waits for begins a stream",

@@ -60,12 +60,13 @@ def test_documented_keys_types_and_ranges_match_the_schemas(row: SchemaRow) -> N
         ("address", model.AddressState),
         ("application", model.ApplicationState),
         ("process", model.ProcessState),
+        ("health", model.HealthState),
     ],
 )
 def test_documented_state_codes_match_the_enums(
     header: str, states: type[model.SupvisorsState]
 ) -> None:
-    documented = re.findall(r"\b([A-Z_]{5,}) (\d+)\b", SECTIONS[f"`{header}`"])
+    documented = re.findall(r"\b([A-Z_]{4,}) (\d+)\b", SECTIONS[f"`{header}`"])
     assert documented == [(state.name, str(state.value)) for state in states]
 
 

@@ -73,6 +73,7 @@ def mirror(cluster: Cluster) -> Json:
     def listed(table: Any) -> list[Any]:
         return [body_as_dict(table[name]) for name in sorted(table)]
 
+    health = [body for name in sorted(cluster.health) for body in listed(cluster.health[name])]
     return {
         "supvisors": cluster.supvisors and body_as_dict(cluster.supvisors),
         "address": listed(cluster.addresses),
@@ -84,6 +85,7 @@ def mirror(cluster: Cluster) -> Json:
             }
             for name in sorted(cluster.processes)
         ],
+        **({"health": health} if health else {}),
     }
 
 

@@ -64,6 +64,9 @@ void print(const Cluster& cluster) {
     print_all(cluster.addresses());
     print_all(cluster.applications());
     print_all(cluster.processes());
+    for (const auto& process : cluster.health()) {
+        print_all(process.second);
+    }
 }
 
 void follow(int port, const std::string& cursor_path) {

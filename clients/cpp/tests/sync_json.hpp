@@ -203,10 +203,16 @@ inline json of_mirror(const Cluster& cluster) {
             {{"body", of_body(status)},
              {"facts", of_facts(has_facts ? std::optional(facts->second) : std::nullopt)}});
     }
-    return {{"supvisors", cluster.supvisors() ? of_body(*cluster.supvisors()) : json()},
-            {"address", listed(cluster.addresses())},
-            {"application", listed(cluster.applications())},
-            {"process", processes}};
+    json mirror{{"supvisors", cluster.supvisors() ? of_body(*cluster.supvisors()) : json()},
+                {"address", listed(cluster.addresses())},
+                {"application", listed(cluster.applications())},
+                {"process", processes}};
+    for (const auto& process : cluster.health()) {
+        for (const auto& host : process.second) {
+            mirror["health"].push_back(of_body(host.second));
+        }
+    }
+    return mirror;
 }
 
 }  // namespace sync_json

@@ -26,6 +26,15 @@ export interface ProcessBody {
   addresses: string[];
 }
 
+export interface HealthBody {
+  application_name: string;
+  process_name: string;
+  address: string;
+  statecode: number;
+  statename: string;
+  reason: string;
+}
+
 export interface ExitFacts {
   exit_code: number | null;
   signal: number | null;
@@ -101,6 +110,7 @@ export interface Snapshot {
   address: AddressBody[];
   application: ApplicationBody[];
   process: ProcessStatus[];
+  health: HealthBody[];
 }
 
 export interface Caller {
@@ -191,6 +201,8 @@ export interface HostFacts extends ExitFacts {
   pid: number;
   event_time_ms: number;
   cause: string;
+  health: string;
+  health_reason: string;
 }
 
 /** The result types of the read-only commands. */
@@ -214,6 +226,7 @@ interface Payloads {
   address: { t: number; body: AddressBody };
   application: { body: ApplicationBody };
   process: ProcessStatus & { t: number };
+  health: { body: HealthBody };
   removed: { application: string; process: string | null };
   event: ProcessEvent;
   gap: Gap;

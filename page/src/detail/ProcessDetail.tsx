@@ -1,11 +1,12 @@
 // The detail panel of a process. The first tab explains its state and shows its output.
+import { useMemo } from "preact/hooks";
 import { ActionBar } from "../actions/ActionBar";
 import { builtInReason, processActions } from "../actions/catalogue";
 import { serverNowMs } from "../api/socket";
 import type { ProcessSample, Why } from "../api/types";
 import { type Measure, Sparkline } from "../components/plots";
 import { Answered, Choice, Clock, Name, Pairs, Sentence, State } from "../components/text";
-import { clockAheadMs, hosts, processes } from "../state/cluster";
+import { clockAheadMs, health, hosts, processes } from "../state/cluster";
 import { exitText, formatDuration, formatList, size, toneOf } from "../state/format";
 import { type Answer, useQuery } from "../state/query";
 import { go, linkWith, query } from "../state/route";
@@ -77,11 +78,10 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
 }
 
 function Facts({ namespec }: { namespec: string }) {
-  const answer = useQuery(
-    "get_process_facts",
-    { namespec },
-    { everyMs: 10_000, version: processes.get(namespec) },
-  );
+  const process = processes.get(namespec);
+  const checks = health.get(namespec);
+  const version = useMemo(() => [process, checks], [process, checks]);
+  const answer = useQuery("get_process_facts", { namespec }, { everyMs: 10_000, version });
   return (
     <Sheet>
       <Answered answer={answer}>
@@ -102,6 +102,14 @@ function Facts({ namespec }: { namespec: string }) {
                         tone={toneOf(facts.statename, facts.expected)}
                       />
                     ),
+                    Health:
+                      facts.health === "NONE" ? (
+                        ""
+                      ) : (
+                        <>
+                          <State name={facts.health} /> {facts.health_reason}
+                        </>
+                      ),
                     Since: facts.event_time_ms ? <Clock dateMs={facts.event_time_ms} /> : "",
                     PID: facts.pid || "",
                     Restarts: facts.restarts,

@@ -5,6 +5,7 @@ import type {
   AddressBody,
   ApplicationBody,
   ClusterSummary,
+  HealthBody,
   Message,
   ProcessStatus,
   Snapshot,
@@ -35,6 +36,8 @@ const EMPTY_SUMMARY: ClusterSummary = {
 export const hosts = new Table<AddressBody>();
 export const applications = new Table<ApplicationBody>();
 export const processes = new Table<ProcessStatus>();
+/** The health of each process on its hosts, by namespec. The state NONE is not stored. */
+export const health = new Table<HealthBody[]>();
 export const clusterState = signal("UNKNOWN");
 export const clusterSummary = signal(EMPTY_SUMMARY);
 /** Incremented after statuses change. Callers of `Table.peek` depend on it to re-render. */
@@ -76,7 +79,11 @@ export function showNotice(text: string): void {
   notice.value = { text, atMs: serverNowMs() };
 }
 
-const namespecOf = ({ body }: ProcessStatus) => `${body.application_name}:${body.process_name}`;
+export const namespecOf = ({
+  body,
+}: {
+  body: { application_name: string; process_name: string };
+}) => `${body.application_name}:${body.process_name}`;
 
 let unsettled: Entry[] = [];
 let settleTimer = 0;
@@ -90,7 +97,7 @@ function settle(): void {
   recentEntries.push(...entries.slice(-RECENT_MAX));
   recentEntries.splice(0, recentEntries.length - RECENT_MAX);
   batch(() => {
-    for (const table of [hosts, applications, processes]) table.settle();
+    for (const table of [hosts, applications, processes, health]) table.settle();
     if (entries.length) for (const listener of entryListeners) listener(entries);
     revision.value++;
   });
@@ -112,10 +119,19 @@ function applySummary(next: ClusterSummary): void {
   lastStream = next.stream;
 }
 
+function applyHealth(body: HealthBody): void {
+  const name = namespecOf({ body });
+  const copies = (health.peek(name) ?? []).filter(({ address }) => address !== body.address);
+  if (body.statename !== "NONE") copies.push(body);
+  if (copies.length || health.peek(name)) health.set(name, copies.length ? copies : undefined);
+}
+
 function applySnapshot(snapshot: Snapshot): void {
   hosts.replace(snapshot.address, (body) => body.address_name);
   applications.replace(snapshot.application, (body) => body.application_name);
   processes.replace(snapshot.process, namespecOf);
+  health.replace([], String);
+  snapshot.health.forEach(applyHealth);
   clusterState.value = snapshot.supvisors?.statename ?? "UNKNOWN";
   applySummary(snapshot.board);
   settle();
@@ -129,6 +145,9 @@ function applyMessage({ event, data }: Message): void {
   switch (event) {
     case "process":
       processes.set(namespecOf(data), data);
+      break;
+    case "health":
+      applyHealth(data.body);
       break;
     case "event":
       queueEvent(entryOfEvent(data));
@@ -184,6 +203,7 @@ export function mirrorCluster(): void {
           address: [],
           application: [],
           process: [],
+          health: [],
         }),
       );
   });

@@ -1,5 +1,5 @@
 // Formats values as text, in the same way as the command line.
-import type { ExitFacts } from "../api/types";
+import type { ExitFacts, HealthBody } from "../api/types";
 
 const HIDDEN = /[^\P{Cc}\n\t]|[\p{Bidi_Control}\u2028\u2029\u200b\ufeff]/gu;
 const CONTROL_PICTURES = 0x2400;
@@ -75,7 +75,10 @@ const TONES: Record<string, Tone> = {
   STOPPED: "rest",
   SHUTDOWN: "rest",
   removed: "rest",
+  READY: "good",
   FATAL: "bad",
+  LATE: "bad",
+  UNHEALTHY: "bad",
   SILENT: "bad",
   ISOLATED: "bad",
   UNKNOWN: "unknown",
@@ -84,6 +87,15 @@ const TONES: Record<string, Tone> = {
 export function toneOf(state: string, isExpected = true): Tone {
   if (state === "EXITED") return isExpected ? "rest" : "bad";
   return TONES[state] ?? "busy";
+}
+
+/** Returns the health to show next to a process state: the worst one that is not READY. */
+export function worstHealth(state: string, copies: HealthBody[] = []): HealthBody | undefined {
+  return copies
+    .filter(({ statename }) =>
+      statename === "WAITING" ? state === "RUNNING" : statename !== "READY",
+    )
+    .sort((a, b) => b.statecode - a.statecode)[0];
 }
 
 /** Supervisor's states of a process, by code. */

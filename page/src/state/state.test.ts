@@ -1,7 +1,7 @@
 // Tests of the logic that needs no browser. The browser tests are in tests/page/.
 import { expect, test } from "vitest";
 import { type Entry, entryOfGap, entryOfHistory, entryTest, readNewest } from "./entries";
-import { dateText } from "./format";
+import { dateText, worstHealth } from "./format";
 import { LINES_MAX, OutputLines } from "./output";
 
 const piece = (text: string, offset = 1, file = "1@a") => ({
@@ -72,4 +72,14 @@ test("a filter matches whole names, and never hides a gap", () => {
 
 test("an out-of-range timestamp is formatted as 'no date'", () => {
   expect(dateText(2 ** 53 * 1000, false)).toBe("no date");
+});
+
+test("the worst health is shown, and WAITING only next to RUNNING", () => {
+  const names = { application_name: "shop", process_name: "web", address: "a", reason: "" };
+  const waiting = { ...names, statecode: 1, statename: "WAITING" };
+  const ready = { ...names, statecode: 2, statename: "READY" };
+  const late = { ...names, statecode: 3, statename: "LATE" };
+  expect(worstHealth("RUNNING", [ready, waiting])).toBe(waiting);
+  expect(worstHealth("RUNNING", [waiting, late, ready])).toBe(late);
+  expect(worstHealth("STARTING", [ready, waiting])).toBeUndefined();
 });

@@ -1,9 +1,17 @@
 // Counts and problems derived from the cluster state.
 import { computed, untracked } from "@preact/signals";
-import type { ApplicationBody, ProcessStatus } from "../api/types";
-import { applications, clusterSummary, hosts, processes, revision } from "./cluster";
+import type { ApplicationBody, ProcessBody, ProcessStatus } from "../api/types";
+import {
+  applications,
+  clusterSummary,
+  health,
+  hosts,
+  namespecOf,
+  processes,
+  revision,
+} from "./cluster";
 import { type Filter, searchMatcher } from "./entries";
-import { exitText, toneOf } from "./format";
+import { exitText, toneOf, worstHealth } from "./format";
 import type { Table } from "./table";
 
 export interface Counts {
@@ -21,8 +29,18 @@ export const intents = computed(
   () => new Map(clusterSummary.value.intents.map((each) => [`${each.kind} ${each.name}`, each])),
 );
 
-export const hasFailed = ({ body }: ProcessStatus) =>
-  toneOf(body.statename, body.expected_exit) === "bad";
+const healthOf = (body: ProcessBody) =>
+  worstHealth(body.statename, health.get(namespecOf({ body })));
+
+/** Returns the state of a process with its health, such as "RUNNING (late)", and its tone. */
+export function stateOf(body: ProcessBody) {
+  const shown = healthOf(body)?.statename;
+  return shown
+    ? { name: `${body.statename} (${shown.toLowerCase()})`, tone: toneOf(shown) }
+    : { name: body.statename, tone: toneOf(body.statename, body.expected_exit) };
+}
+
+export const hasFailed = ({ body }: ProcessStatus) => stateOf(body).tone === "bad";
 
 /** Process counts by host and by application, and the failed processes, computed in one pass. */
 export const processCounts = computed(() => {
@@ -71,6 +89,7 @@ export function failureText(body: ApplicationBody | undefined): string {
 export function reasonOf({ body, facts }: ProcessStatus): string {
   return (
     (body.statename === "EXITED" && exitText(facts) && `the process exited (${exitText(facts)})`) ||
+    healthOf(body)?.reason ||
     facts?.reason ||
     ""
   );
@@ -101,7 +120,7 @@ export const problems = computed(() => {
   for (const name of processCounts.value.failed) {
     const process = processes.peek(name);
     if (!process || warned.has(name) || intents.value.has(`process ${name}`)) continue;
-    add([`${name} is ${process.body.statename}`, reasonOf(process)].filter(Boolean).join(": "));
+    add([`${name} is ${stateOf(process.body).name}`, reasonOf(process)].filter(Boolean).join(": "));
   }
   for (const name of applications.names.value) {
     const failure = failureText(applications.peek(name));

@@ -6,9 +6,9 @@ import { Cell, Grid } from "../components/Grid";
 import { Age, Name, State } from "../components/text";
 import { clockAheadMs, clusterSummary, hosts, processes, revision } from "../state/cluster";
 import { type Filter, searchMatcher } from "../state/entries";
-import { exitText, formatList, PROCESS_STATES, toneOf } from "../state/format";
+import { exitText, formatList, PROCESS_STATES } from "../state/format";
 import { query } from "../state/route";
-import { intents, namesWithProblems, reasonOf } from "../state/summary";
+import { intents, namesWithProblems, reasonOf, stateOf } from "../state/summary";
 
 export const STATES = Object.values(PROCESS_STATES);
 
@@ -19,7 +19,7 @@ export function ProcessState({ body }: { body: ProcessBody | undefined }) {
   if (!body) return <State name="removed" />;
   if (body.addresses.length && !body.addresses.some(isReachable))
     return <State name={`${body.statename}, last known`} tone="unknown" />;
-  return <State name={body.statename} tone={toneOf(body.statename, body.expected_exit)} />;
+  return <State {...stateOf(body)} />;
 }
 
 /** Lists the hosts of a process. In a mixed list, unreachable hosts come first and are marked. */

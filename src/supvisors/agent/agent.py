@@ -522,7 +522,10 @@ class Agent:
 
     def _metrics(self) -> AgentMetrics:
         return metrics(
-            self._local_infos(), self._events.journal_counts(), self._router.nats_metrics()
+            self._core.peer_list(self._name()),
+            self._core.rules,
+            self._events.journal_counts(),
+            self._router.nats_metrics(),
         )
 
     def _local_infos(self) -> tuple[ProcessInfo, ...]:

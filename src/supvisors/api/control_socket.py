@@ -120,11 +120,14 @@ class AgentMetrics(msgspec.Struct, frozen=True):
         journal: the size in bytes, the last sequence number and the number of lost events; None
             without a journal.
         nats: None except in NATS mode.
+        health: for each process of this host that has checks, its application, its name, the name
+            of its health state, and how often it was restarted because of a check.
     """
 
     processes: list[tuple[str, str, bool, int, int | None]]
     journal: tuple[int, int, int] | None
     nats: NatsMetrics | None = None
+    health: list[tuple[str, str, str, int]] = []
 
 
 ControlMessage = ControlRequest | ControlResponse | SummaryUpdate | HttpWarnings

@@ -42,6 +42,15 @@ class ProcessBody(StateBody):
     addresses: list[str]
 
 
+class HealthBody(StateBody):
+    """The health of a process on one host, as in a `health` event."""
+
+    application_name: str
+    process_name: str
+    address: str
+    reason: str
+
+
 class StrategiesBody(TypedDict):
     """The configured strategies, and the names of all available strategies."""
 
@@ -132,6 +141,7 @@ class StatusBody(TypedDict):
     addresses: list[AddressBody]
     applications: list[ApplicationBody]
     processes: list[ProcessBody]
+    health: list[HealthBody]
     plans: list[PlanBody]
     intents: list[IntentBody]
     absent: list[str]
@@ -289,6 +299,8 @@ class FactsBody(StateBody):
     restarts: int
     cause: str
     decided: str
+    health: str
+    health_reason: str
     wanted: str
 
 

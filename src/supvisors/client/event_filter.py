@@ -9,7 +9,14 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from supvisors.model import AddressStatus, ApplicationStatus, ProcessEvent, ProcessStatus, namespec
+from supvisors.model import (
+    AddressStatus,
+    ApplicationStatus,
+    HealthStatus,
+    ProcessEvent,
+    ProcessStatus,
+    namespec,
+)
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
@@ -30,7 +37,7 @@ class EventFilter:
 
     If applications are selected, a notification that refers to no application is rejected. The same
     applies to processes and hosts. A process status refers to the hosts on which the process runs,
-    and a process event to the host on which it occurred.
+    and a process event or health status to the host on which it occurred.
 
     Attributes:
         headers: the message types. A removal has the header of the removed object.
@@ -94,6 +101,8 @@ def _about(notification: Status | Event | Vanished) -> _About:
             return _About(application)
         case ProcessStatus(application, process, addresses=addresses):
             return _About(application, process, addresses)
-        case ProcessEvent(application, process, address=address):
+        case ProcessEvent(application, process, address=address) | HealthStatus(
+            application, process, address
+        ):
             return _About(application, process, (address,))
     return _About()

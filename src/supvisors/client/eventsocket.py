@@ -22,6 +22,7 @@ import zmq
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
     APPLICATION_STATUS_HEADER,
+    HEALTH_STATUS_HEADER,
     PROCESS_EVENT_HEADER,
     PROCESS_STATUS_HEADER,
     SUPVISORS_STATUS_HEADER,
@@ -201,6 +202,9 @@ class Subscriptions:
     def subscribe_process_event(self) -> None:
         self.subscribe(PROCESS_EVENT_HEADER)
 
+    def subscribe_health_status(self) -> None:
+        self.subscribe(HEALTH_STATUS_HEADER)
+
     def unsubscribe_all(self) -> None:
         self.unsubscribe("")
 
@@ -218,6 +222,9 @@ class Subscriptions:
 
     def unsubscribe_process_event(self) -> None:
         self.unsubscribe(PROCESS_EVENT_HEADER)
+
+    def unsubscribe_health_status(self) -> None:
+        self.unsubscribe(HEALTH_STATUS_HEADER)
 
 
 class EventSubscriber(Subscriptions):

@@ -29,6 +29,7 @@ from supvisors.shared.plain_text import json_text
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
     APPLICATION_STATUS_HEADER,
+    HEALTH_STATUS_HEADER,
     PROCESS_EVENT_HEADER,
     PROCESS_STATUS_HEADER,
     SUPVISORS_STATUS_HEADER,
@@ -46,6 +47,7 @@ CALLBACKS: Final = {
     APPLICATION_STATUS_HEADER: "on_application_status",
     PROCESS_STATUS_HEADER: "on_process_status",
     PROCESS_EVENT_HEADER: "on_process_event",
+    HEALTH_STATUS_HEADER: "on_health_status",
 }
 
 #: An attribute that marks the log records of messages that are also printed.
@@ -194,8 +196,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     def cluster(self) -> Cluster:
         """The current state of the cluster. It is empty unless the client is synchronised.
 
-        In another thread, copy `addresses`, `applications`, `processes` or `facts` before you
-        iterate over it.
+        In another thread, copy `addresses`, `applications`, `processes`, `facts` or `health`
+        before you iterate over it.
         """
         return self._session.cluster if self._session is not None else Cluster()
 
@@ -290,6 +292,10 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         """Print and log a Process Event message."""
         self._print_and_log(PROCESS_EVENT_HEADER, data)
 
+    def on_health_status(self, data: dict[str, Any]) -> None:
+        """Print and log a change in the health of a process on one host."""
+        self._print_and_log(HEALTH_STATUS_HEADER, data)
+
     def on_snapshot(self, cluster: Cluster) -> None:
         """Print and log the size of the cluster. A synchronised client calls this once, first."""
         sizes = {
@@ -313,7 +319,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         The client still brings `cluster` up to date.
 
         Args:
-            header: one of the five message types, or `removed`.
+            header: a message type, or `removed`.
             first, last: the sequence numbers of the first and the last lost message. `last` is 0 if
                 it is unknown. If the events are no longer in the agent's journal, these are journal
                 record numbers.

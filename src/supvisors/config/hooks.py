@@ -15,7 +15,13 @@ from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError
 from supvisors.config.reading import SectionReader
 from supvisors.config.table import BOOLEAN, Option, OptionKind, integer_kind, path_kind, read_names
-from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState
+from supvisors.model import (
+    AddressState,
+    ApplicationState,
+    HealthState,
+    ProcessState,
+    SupvisorsState,
+)
 
 #: The allowed values of `on`, each with the states that its notifications can have.
 HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -24,6 +30,7 @@ HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "application": tuple(ApplicationState.__members__),
     "address": (AddressState.RUNNING.name, AddressState.SILENT.name, AddressState.ISOLATED.name),
     "supvisors": tuple(SupvisorsState.__members__),
+    "health": tuple(HealthState.__members__),
     "warnings": ("RAISED", "CLEARED"),
 }
 #: The variables of a template; a command gets them as `SUPVISORS_…`.
@@ -31,9 +38,9 @@ HOOK_VARIABLES: Final = tuple("id hook on text state application process address
 #: For each filter, the values of `on` to which it applies.
 _SUBJECTS: Final = {
     "expected": {"event", "process"},
-    "application": {"event", "process", "application"},
-    "process": {"event", "process"},
-    "address": {"event", "process", "address"},
+    "application": {"event", "process", "application", "health"},
+    "process": {"event", "process", "health"},
+    "address": {"event", "process", "address", "health"},
 }
 _PERIODS_S: Final = {"s": 1, "min": 60, "h": 3600}
 FORM_TYPE: Final = "application/x-www-form-urlencoded"

@@ -19,6 +19,7 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     ExitFacts,
+    HealthStatus,
     ProcessEvent,
     ProcessFacts,
     ProcessInfo,
@@ -444,6 +445,7 @@ class LastKnown:
     applications: tuple[ApplicationStatus, ...]
     processes: tuple[ProcessStatus, ...]
     lives: dict[str, list[tuple[str, int]]] = field(default_factory=dict)
+    health: tuple[HealthStatus, ...] = ()
 
 
 #: The requests that reach the master.

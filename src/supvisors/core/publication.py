@@ -1,9 +1,9 @@
 """Publishes status changes to clients, in the order of docs/internals/semantics.md, section 2.
 
 Every change of a status is published. An unchanged status is not repeated, except for `address`,
-whose timestamps are refreshed. A `process` status precedes that of its `application`, which
-precedes that of the `address` whose loading has changed. When many processes change together, each
-application is published once, so its state does not flap.
+whose timestamps are refreshed. The order is `process`, `health`, `application`, and then the
+`address` whose loading has changed. When many processes change together, each application is
+published once, so its state does not flap.
 """
 
 from __future__ import annotations
@@ -115,6 +115,8 @@ class StatusPublisher:
             self._outbox.emit(PublishRemoval(after))
         elif not health:
             return False
+        for status in health:
+            self._outbox.emit(Publish(status))
         self._count(process)
         return True
 

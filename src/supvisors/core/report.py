@@ -295,6 +295,7 @@ class SelfReport:
             self.addresses(),
             tuple(self._publisher.applications()),
             tuple(each.status for each in self._processes if each.status is not None),
+            self._processes.health(),
         )
 
     def view(self) -> ClusterView:
@@ -305,8 +306,13 @@ class SelfReport:
         is_member = self._directors.is_member
         views = self._orchestrator.views
         warnings = diagnose(self._coordinator, self._local, digests=self.digests, now=now)
+        statuses = self.statuses()
         return ClusterView(
-            *self.statuses(),
+            statuses.supvisors,
+            statuses.master,
+            statuses.addresses,
+            statuses.applications,
+            statuses.processes,
             reports_on(self._processes),
             tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
@@ -332,6 +338,7 @@ class SelfReport:
             directors=self._directors.names,
             lease=self.lease(),
             labelled=self._orchestrator.slots.labelled,
+            health=statuses.health,
         )
 
     def lease(self) -> LeaseState | None:

@@ -13,6 +13,7 @@ from supvisors.model import (
     AddressStatus,
     ApplicationRule,
     ApplicationStatus,
+    HealthStatus,
     ProcessRule,
     ProcessStatus,
     SupvisorsState,
@@ -107,6 +108,7 @@ class Statuses(NamedTuple):
     addresses: tuple[AddressStatus, ...]
     applications: tuple[ApplicationStatus, ...]
     processes: tuple[ProcessStatus, ...]
+    health: tuple[HealthStatus, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +140,7 @@ class ClusterView:
         directors: the addresses that may become master; empty if every address may.
         lease: the master lease, if this host is a director in NATS mode and has seen one.
         is_partial: the statuses include last known ones, but `infos` covers only this host.
+        health: the health of each process on each host, unless it is NONE; sorted by process.
     """
 
     supvisors: SupvisorsStatus
@@ -167,6 +170,7 @@ class ClusterView:
     why_no_master: str = ""
     #: For each label, the hosts that have it, in roster order.
     labelled: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    health: tuple[HealthStatus, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,11 +40,11 @@ from supvisors.wire.dialect2 import (
     encode_snapshot,
 )
 from supvisors.wire.requests import (
+    ALWAYS_SEQUENCED,
     HEARTBEAT_TOPIC,
     PAGE_RECORDS_MAX,
     REMOVED,
     REMOVED_NAME,
-    SEQUENCED,
     TOPICS,
     ReplayRequest,
     SnapshotRequest,
@@ -133,7 +133,7 @@ class Publisher:
         self.stream = secrets.token_hex(8)
         self.ports = tuple(ports)
         self._journal: ReplaySource | None = journal
-        self._seqs = dict.fromkeys(SEQUENCED, 0)
+        self._seqs = dict.fromkeys(ALWAYS_SEQUENCED, 0)
         self._snapshots = SnapshotCache()
         self._sources = SourcePositions(journal.incarnations() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
@@ -161,7 +161,7 @@ class Publisher:
         """
         if self._journal is not None and self._journal.safe is not None:
             self.stream = secrets.token_hex(8)
-            self._seqs = dict.fromkeys(SEQUENCED, 0)
+            self._seqs = dict.fromkeys(ALWAYS_SEQUENCED, 0)
 
     def has_clients(self) -> bool:
         """Return whether any client has a subscription."""
@@ -189,7 +189,7 @@ class Publisher:
         t_ms = wall_clock_ms()
         header, data = wire.encode(body)
         name, topic = _TOPICS[header]
-        self._seqs[name] += 1
+        self._seqs[name] = self._seqs.get(name, 0) + 1
         record = store(t_ms, data) if store is not None else None
         if source is not None:
             self._sources.advance(source)

@@ -11,6 +11,8 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessFacts,
     ProcessStatus,
     SupvisorsStatus,
@@ -37,7 +39,7 @@ class SnapshotCache:
     def update(
         self, header: str, body: Body, data: bytes, facts: ProcessFacts | None, *, gone: bool
     ) -> None:
-        """Record a published status. Process events are ignored.
+        """Record a published status. Process events are ignored, and the health NONE is removed.
 
         Args:
             data: the encoded body.
@@ -48,7 +50,7 @@ class SnapshotCache:
         if items is None:
             return
         self._version += 1
-        if gone:
+        if gone or body.state is HealthState.NONE:
             items.pop(_key(body), None)
         else:
             items[_key(body)] = (data, facts) if isinstance(body, ProcessStatus) else data
@@ -81,6 +83,8 @@ def _key(body: Body) -> Key:
             return (application_name,)
         case ProcessStatus(application_name, process_name):
             return (application_name, process_name)
+        case HealthStatus(application_name, process_name, address):
+            return (application_name, process_name, address)
         case SupvisorsStatus():
             return ()
     raise AssertionError(f"{body} has no status")

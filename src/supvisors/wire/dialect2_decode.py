@@ -32,10 +32,10 @@ from supvisors.wire.dialect2 import (
 )
 from supvisors.wire.errors import Reason, WireError
 from supvisors.wire.requests import (
+    ALWAYS_SEQUENCED,
     HEARTBEAT_TOPIC,
     PAGE_RECORDS_MAX,
     REMOVED,
-    SEQUENCED,
     TOPICS,
     ReplayRequest,
     SnapshotRequest,
@@ -154,7 +154,7 @@ def _meta(frames: Sequence[bytes]) -> Meta:
 
 def _positions(frames: Sequence[bytes]) -> Positions:
     positions: Positions = _read(_POSITIONS, frames, 1, Reason.BAD_META)
-    missing = [name for name in SEQUENCED if name not in positions.seqs]
+    missing = [name for name in ALWAYS_SEQUENCED if name not in positions.seqs]
     if missing:
         raise WireError(Reason.BAD_META, _name(frames), f"seqs lacks {missing}")
     return positions

@@ -18,6 +18,8 @@ from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessEvent,
     ProcessState,
     ProcessStatus,
@@ -27,6 +29,7 @@ from supvisors.model import (
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
     APPLICATION_STATUS_HEADER,
+    HEALTH_STATUS_HEADER,
     PROCESS_EVENT_HEADER,
     PROCESS_STATUS_HEADER,
     SUPVISORS_STATUS_HEADER,
@@ -221,6 +224,36 @@ class EventForm(Form, frozen=True):
         return _check_expected("expected", self.state, self.expected)
 
 
+class HealthForm(Form, frozen=True):
+    """The JSON body of a `health` message."""
+
+    application_name: str
+    process_name: str
+    address: str
+    statecode: HealthState
+    statename: str
+    reason: str
+
+    @classmethod
+    def of(cls, body: HealthStatus) -> Self:
+        return cls(
+            body.application_name,
+            body.process_name,
+            body.address,
+            body.state,
+            body.state.name,
+            body.reason,
+        )
+
+    def body(self) -> HealthStatus:
+        return HealthStatus(
+            self.application_name, self.process_name, self.address, self.statecode, self.reason
+        )
+
+    def contradiction(self) -> str:
+        return _check_state_name(self.statecode, self.statename)
+
+
 @dataclass(frozen=True, slots=True)
 class SchemaRow:
     """Links one message type (header), such as `process`, to its model class and JSON layout."""
@@ -242,5 +275,6 @@ TABLE: Final = (
     SchemaRow(APPLICATION_STATUS_HEADER, ApplicationStatus, ApplicationForm),
     SchemaRow(PROCESS_STATUS_HEADER, ProcessStatus, ProcessForm),
     SchemaRow(PROCESS_EVENT_HEADER, ProcessEvent, EventForm),
+    SchemaRow(HEALTH_STATUS_HEADER, HealthStatus, HealthForm),
 )
 HEADERS: Final = tuple(row.header for row in TABLE)

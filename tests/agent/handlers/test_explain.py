@@ -173,6 +173,8 @@ def test_get_process_facts_returns_one_entry_per_host() -> None:
         "restarts": 4,
         "cause": "rule: rank 2",
         "decided": "",
+        "health": "NONE",
+        "health_reason": "",
         "wanted": "auto",
     }
     assert (running["address"], running["pid"], running["exit_code"]) == ("beta", 77, None)

@@ -17,6 +17,8 @@ from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessRule,
     ProcessState,
     ProcessStatus,
@@ -134,3 +136,23 @@ def test_partial_state_from_a_starting_director_does_not_show_a_program_as_stopp
         assert set(published(cluster.outputs_seen[2:])) == set(lost)
 
     run_scenario(scenario, tmp_path)
+
+
+def test_health_on_other_hosts_is_last_known_and_local_health_is_current() -> None:
+    far = HealthStatus("shop", "db", "far", HealthState.READY)
+    stale = HealthStatus("shop", "web", "m", HealthState.WAITING)
+    known: list[Body] = [running("db", "far"), running("web", "m"), far, stale, SHOP]
+    mirror, bodies = alone(known, ended("db"), running("web", "m"), SHOP)
+    assert [body for body in bodies if isinstance(body, HealthStatus)] == [far]
+    late = HealthStatus("shop", "web", "m", HealthState.LATE)
+    failed = ApplicationStatus("shop", ApplicationState.RUNNING, major_failure=True)
+    assert send(mirror, late) == [late, failed]
+    assert send(mirror, late.cleared()) == [late.cleared(), SHOP]
+
+
+def test_health_that_a_new_director_lacks_is_published_as_none() -> None:
+    far = HealthStatus("shop", "db", "far", HealthState.UNHEALTHY, "liveness")
+    mirror, _ = alone([running("db", "far"), far])
+    mirror.begin_snapshot(is_partial=False, is_own=False)
+    assert far.cleared() in published(mirror.end_batch(ends_snapshot=True, is_partial=False))
+    assert mirror.last_known() == []

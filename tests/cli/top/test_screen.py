@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.model import ProcessFacts, ProcessState
+from supvisors.core.outputs import Publish
+from supvisors.model import HealthState, HealthStatus, ProcessFacts, ProcessState
 from tests.cli.top.harness import Terminal, terminal
 from tests.cli.top.large_cluster import change, flood, large_cluster, process
 from tests.live.harness import alive, wait_for
@@ -90,6 +91,21 @@ def test_keyboard_moves_searches_and_opens_details(top: Terminal) -> None:
         top.wait(closed)
         top.press("Escape")
         top.wait("app0:p7", without=closed)
+
+
+def test_health_is_shown_with_its_reason_and_a_failed_check_is_a_problem(
+    agent: SyntheticAgent, top: Terminal
+) -> None:
+    late = HealthStatus("app0", "p9", "alpha", HealthState.LATE, "no answer")
+    top.resize(200, 60)
+    top.find("p")
+    top.press("e")
+    agent.publish(Publish(late))
+    top.wait(r"app0:p9 +✕ RUNNING \(late\) +alpha .* no answer", "only problems +4 of")
+    agent.publish(Publish(late.cleared()))
+    top.wait("only problems +3 of")
+    top.press("e")
+    top.resize(80, 24)
 
 
 def test_updates_preserve_selection_filter_and_scroll_position(

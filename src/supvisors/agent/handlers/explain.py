@@ -14,7 +14,7 @@ from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.rules_info import of_application, of_process
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
-from supvisors.model import ExitFacts, Transition
+from supvisors.model import ExitFacts, HealthState, Transition
 
 _NO_EXIT = ExitFacts()
 
@@ -114,4 +114,6 @@ def _facts(where: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> dict[str, 
         "restarts": info.restarts,
         "cause": info.cause if lost is None else lost.why,
         "decided": where.decided,
+        "health": (where.health.state if where.health else HealthState.NONE).name,
+        "health_reason": where.health.reason if where.health else "",
     }

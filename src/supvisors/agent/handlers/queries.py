@@ -6,7 +6,6 @@ A status that the event interface also publishes is returned with exactly the sa
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -18,11 +17,13 @@ from supvisors.agent.handlers.copies import copies
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
+from supvisors.core.inputs import PeerSnapshot
+from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, PlanStatus
 from supvisors.model import (
     ConciliationStrategy,
     ExitFacts,
-    ProcessInfo,
+    HealthState,
     ProcessState,
     StartingStrategy,
 )
@@ -134,6 +135,7 @@ def status(context: CommandContext) -> object:
         "addresses": all_addresses_info(context),
         "applications": all_applications_info(context),
         "processes": all_process_info(context),
+        "health": [body_as_dict(status) for status in context.view.health],
         "plans": plans(context),
         "intents": [
             intent_info(each) for each in context.view.intents if each.wanted not in _HIDDEN_INTENTS
@@ -187,14 +189,30 @@ def summary_info(context: CommandContext) -> object:
 
 
 def metrics(
-    infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None, nats: NatsMetrics | None
+    snapshot: PeerSnapshot | None,
+    rules: RuleBook,
+    journal: tuple[int, int, int] | None,
+    nats: NatsMetrics | None,
 ) -> AgentMetrics:
-    """Return this host's values for `/metrics`: process states, journal counters and NATS state."""
+    """Return this host's values for `/metrics`: process states, journal counters and NATS state.
+
+    Args:
+        snapshot: this host's processes and reports, or None if they are not known yet.
+    """
+    infos = snapshot.processes if snapshot is not None else ()
+    runs = {report.namespec: report.run for report in snapshot.reports} if snapshot else {}
     processes = [
         (p.group, p.name, p.state is ProcessState.RUNNING, p.restarts, (p.exit or ExitFacts()).code)
         for p in infos
     ]
-    return AgentMetrics(processes, journal, nats)
+    health = []
+    for info in infos:
+        run = runs.get(info.namespec)
+        state, restarts = (run.health, run.health_restarts) if run else (HealthState.NONE, 0)
+        rule = rules.process(info.group, info.name)
+        if state or rule.readiness or rule.liveness or rule.memory_limit_bytes:
+            health.append((info.group, info.name, state.name, restarts))
+    return AgentMetrics(processes, journal, nats, health)
 
 
 def _plan(plan: PlanStatus) -> dict[str, object]:

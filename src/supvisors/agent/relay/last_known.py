@@ -17,11 +17,14 @@ from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.application_table import Tally, has_exited_as_expected, share_of
 from supvisors.core.view import ClusterView
 from supvisors.model import (
+    FAILED_HEALTH,
     AddressState,
     AddressStatus,
     ApplicationState,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessState,
     ProcessStatus,
     SupvisorsStatus,
@@ -30,9 +33,10 @@ from supvisors.model import (
 #: Identifies a status and sorts it in a snapshot, where processes precede their applications.
 StatusKey = tuple[int, str, str]
 PROCESS: Final = 0
-APPLICATION: Final = 1
-ADDRESS: Final = 2
-SUPVISORS: Final = 3
+HEALTH: Final = 1
+APPLICATION: Final = 2
+ADDRESS: Final = 3
+SUPVISORS: Final = 4
 
 
 def key_of(body: Body) -> StatusKey:
@@ -40,6 +44,8 @@ def key_of(body: Body) -> StatusKey:
     match body:
         case ProcessStatus(application_name, process_name):
             return PROCESS, application_name, process_name
+        case HealthStatus(application_name, process_name, address):
+            return HEALTH, application_name, f"{process_name}:{address}"
         case ApplicationStatus(application_name):
             return APPLICATION, application_name, ""
         case AddressStatus(address_name):
@@ -73,12 +79,16 @@ class PartialView:
         self._current: dict[StatusKey, Body] = {}
         self._covered = {local} if is_own else set()
         self._programs = defaultdict[str, set[StatusKey]](set)
+        self._checked = defaultdict[str, set[StatusKey]](set)
         self._ran_on = defaultdict[str, list[StatusKey]](list)
         for key, body in known.items():
             if isinstance(body, ProcessStatus):
                 self._programs[body.application_name].add(key)
                 for host in body.addresses:
                     self._ran_on[host].append(key)
+            elif isinstance(body, HealthStatus):
+                self._checked[body.application_name].add(key)
+                self._ran_on[body.address].append(key)
 
     def all_keys(self) -> list[StatusKey]:
         """Return the sorted keys of all current and last known statuses."""
@@ -87,12 +97,14 @@ class PartialView:
     def apply(self, body: Body, *, exists: bool = True) -> list[StatusKey]:
         """Record a new status, and return the keys of the statuses whose display may change."""
         key = key_of(body)
-        if exists:
+        if exists and body.state is not HealthState.NONE:
             self._current[key] = body
         else:
             self._current.pop(key, None)
         if isinstance(body, ProcessStatus):
             self._programs[body.application_name].add(key)
+        elif isinstance(body, HealthStatus):
+            self._checked[body.application_name].add(key)
         elif isinstance(body, AddressStatus) and not self._is_own:
             host = body.address_name
             if body.state is AddressState.RUNNING and host not in self._covered:
@@ -109,6 +121,9 @@ class PartialView:
             assert isinstance(known, ProcessStatus | None)
             assert isinstance(current, ProcessStatus | None)
             return self._process(known, current)
+        if kind == HEALTH:
+            is_uncovered = isinstance(known, HealthStatus) and known.address not in self._covered
+            return current or (known if is_uncovered else None)
         if kind == ADDRESS:
             assert isinstance(known, AddressStatus | None)
             assert isinstance(current, AddressStatus | None)
@@ -166,12 +181,24 @@ class PartialView:
         formula = self._rules().application(name).operational_status
         has_changed = False
         has_unknown = False
+        health = defaultdict[str, dict[str, HealthState]](dict)
+        for key in self._checked[name]:
+            status = self.shown(key)
+            has_changed |= status != self._known.get(key)
+            if isinstance(status, HealthStatus):
+                health[status.process_name][status.address] = status.state
         for key in self._programs[name]:
             process = self.shown(key)
             has_changed |= _state_of(process) != _state_of(self._known.get(key))
             if isinstance(process, ProcessStatus) and process.state is not ProcessState.UNKNOWN:
-                tally.add(share_of(process, self._rules().process(name, process.process_name)), 1)
-                is_true = process.state is ProcessState.RUNNING or has_exited_as_expected(process)
+                own = health[process.process_name]
+                rule = self._rules().process(name, process.process_name)
+                has_failed_check = not FAILED_HEALTH.isdisjoint(own.values())
+                tally.add(share_of(process, rule, has_failed_check=has_failed_check), 1)
+                is_ready = process.state is ProcessState.RUNNING and any(
+                    own.get(host) in (None, HealthState.READY) for host in process.addresses
+                )
+                is_true = is_ready or has_exited_as_expected(process)
                 tally.set_operand(formula, process.process_name, is_true)
             else:
                 has_unknown |= process is not None
@@ -191,7 +218,7 @@ def completed(view: ClusterView, known: Iterable[Body], rules: RuleBook) -> Clus
     """Return a member's local view, with the last known statuses filled in for other hosts."""
     by_key = {key_of(body): body for body in known}
     partial = PartialView(by_key, view.local, lambda: rules, is_own=True)
-    own: list[Body] = [*view.addresses, *view.applications, *view.processes]
+    own: list[Body] = [*view.addresses, *view.applications, *view.processes, *view.health]
     for body in own:
         partial.apply(body)
     shown = list(map(partial.shown, partial.all_keys()))
@@ -200,5 +227,6 @@ def completed(view: ClusterView, known: Iterable[Body], rules: RuleBook) -> Clus
         addresses=tuple(body for body in shown if isinstance(body, AddressStatus)),
         applications=tuple(body for body in shown if isinstance(body, ApplicationStatus)),
         processes=tuple(body for body in shown if isinstance(body, ProcessStatus)),
+        health=tuple(body for body in shown if isinstance(body, HealthStatus)),
         is_partial=True,
     )

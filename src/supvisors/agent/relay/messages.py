@@ -16,6 +16,7 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    HealthStatus,
     ProcessEvent,
     ProcessFacts,
     ProcessStatus,
@@ -106,10 +107,12 @@ class FeedItem(msgspec.Struct, frozen=True, omit_defaults=True):
     facts: ProcessFacts | None = None
     gone: bool = False
     removed: bool = False
+    health: HealthStatus | None = None
 
     @property
     def body(self) -> Body | None:
-        return self.event or self.process or self.application or self.address or self.supvisors
+        about_process = self.event or self.process or self.health
+        return about_process or self.application or self.address or self.supvisors
 
 
 class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -152,6 +155,7 @@ _FIELDS: Final = {
     ApplicationStatus: "application",
     ProcessStatus: "process",
     ProcessEvent: "event",
+    HealthStatus: "health",
 }
 
 

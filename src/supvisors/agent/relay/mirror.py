@@ -10,7 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
-from supvisors.agent.relay.last_known import APPLICATION, PROCESS, PartialView, StatusKey, key_of
+from supvisors.agent.relay.last_known import (
+    APPLICATION,
+    HEALTH,
+    PROCESS,
+    PartialView,
+    StatusKey,
+    key_of,
+)
 from supvisors.agent.relay.messages import FeedItem
 from supvisors.core.messages import LastKnown
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
@@ -20,6 +27,8 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessState,
     ProcessStatus,
     SupvisorsStatus,
@@ -49,7 +58,7 @@ class PublishedState:
                 return self.marks.advance((address, boot, number))
             case Publish(source=source) if source is not None:
                 return self.marks.advance(source)
-            case Publish(gone=False):
+            case Publish(gone=False) if output.body.state is not HealthState.NONE:
                 self.statuses[key_of(output.body)] = output
             case _:
                 self.statuses.pop(key_of(output.body), None)
@@ -66,7 +75,7 @@ class ClusterMirror:
 
     def __init__(self, local: str, rules: Callable[[], RuleBook], saved: LastKnown | None) -> None:
         saved = saved or LastKnown((), (), ())
-        known: list[Body] = [*saved.addresses, *saved.applications, *saved.processes]
+        known: list[Body] = [*saved.addresses, *saved.applications, *saved.processes, *saved.health]
         self._local = local
         self._rules = rules
         self._state = PublishedState(saved.lives)
@@ -109,6 +118,7 @@ class ClusterMirror:
                 for host, incarnations in self.marks.incarnations().items()
                 if host != self._local
             },
+            tuple(body for body in known if isinstance(body, HealthStatus)),
         )
 
     def forget_known(self) -> None:
@@ -147,7 +157,9 @@ class ClusterMirror:
             return []
         # An application is computed from all its processes, so this is done once for a batch.
         self._changed_applications.update(
-            (APPLICATION, name, "") for kind, name, _ in keys if kind in (PROCESS, APPLICATION)
+            (APPLICATION, name, "")
+            for kind, name, _ in keys
+            if kind in (PROCESS, HEALTH, APPLICATION)
         )
         return self._publish(key for key in keys if key[0] != APPLICATION)
 
@@ -201,6 +213,8 @@ def _removal(body: Body) -> list[EventOutput]:
     """
     if isinstance(body, AddressStatus):
         return [Publish(replace(body, state=AddressState.UNKNOWN, loading=0)), PublishRemoval(body)]
+    if isinstance(body, HealthStatus):
+        return [Publish(body.cleared())]
     if isinstance(body, ProcessStatus):
         unknown = replace(body, state=ProcessState.UNKNOWN, expected_exit=True, addresses=())
         return [Publish(unknown, gone=True)]

@@ -24,9 +24,11 @@ from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
 from supvisors.cli.show.console import BAD, BUSY, QUIET
+from supvisors.cli.show.health import health_text, worst_health
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
+from supvisors.model import HealthState, HealthStatus
 from supvisors.shared.plain_text import printable
 
 #: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
@@ -83,6 +85,9 @@ def status(
     then the warnings. COPIES is the number of running copies of a process, followed by the expected
     number if the rules determine one. A process has one line for each copy, unless it has more than
     five; 'supvisors facts NAME' lists them all.
+
+    A process that has not passed its health checks is shown as RUNNING (waiting), RUNNING (late) or
+    RUNNING (unhealthy), with the reason. The last two cause a warning and match --failed.
 
     Supvisors' own programs are shown only if they are not running, and the checksum of the rules
     only if it differs between hosts.
@@ -147,6 +152,7 @@ def show_status(
     rules = found.get("rules", {})
     copies = _stopped_copies(intents)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
+    health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
     running = {b["address_name"] for b in found["addresses"] if b["statename"] == "RUNNING"}
@@ -182,11 +188,13 @@ def show_status(
             (
                 printable(name := namespec_of(body)),
                 *cells,
-                _remark(body, intents.get(("process", name), ""), copies.get(name, ())),
+                _remark(body, intents.get(("process", name), ""), copies.get(name, ()), reason),
             )
             for body in found["processes"]
             if body["application_name"] not in hidden
-            for cells in _process_cells(body, _copies_of(found, body), now_ms)
+            for cells, reason in _process_cells(
+                body, _copies_of(found, body), health.get(namespec_of(body), {}), now_ms
+            )
         ),
     )
     print_plans(console, found["plans"])
@@ -216,19 +224,44 @@ def _healthy_own_groups(found: Body) -> set[str]:
     return healthy
 
 
-def _process_cells(body: Body, copies: Body, now_ms: int) -> Iterator[tuple[str | Text, ...]]:
-    """Yield state, count, host, pid and uptime: for each copy, or once for the whole process."""
+def _health_by_process(found: Body) -> dict[str, dict[str, HealthStatus]]:
+    """Return the health in the status `found`, by namespec and host."""
+    health: dict[str, dict[str, HealthStatus]] = {}
+    for body in found.get("health", ()):
+        state = HealthState(body["statecode"])
+        host = body["address"]
+        health.setdefault(namespec_of(body), {})[host] = HealthStatus(
+            body["application_name"], body["process_name"], host, state, body["reason"]
+        )
+    return health
+
+
+def _process_cells(
+    body: Body, copies: Body, health: Mapping[str, HealthStatus], now_ms: int
+) -> Iterator[tuple[tuple[str | Text, ...], str]]:
+    """Yield state, count, host, pid and uptime: for each copy, or once for the whole process.
+
+    Each row comes with the reason for the health that its state shows, or ''.
+    """
     count = Text(str(copies.get("running", "")))
     if "expected" in copies:
         style = "" if copies["running"] == copies["expected"] else BUSY
         count = Text(f"{copies['running']}/{copies['expected']}", style)
     for copy in copies.get("hosts", ()):
         uptime = _uptime(now_ms - copy["started_ms"]) if copy["started_ms"] else ""
-        yield state_text(copy), count, copy["address"], str(copy["pid"] or ""), uptime
+        host = copy["address"]
+        shown = worst_health(copy["statename"], [health[host]] if host in health else [])
+        state = health_text(copy["statename"], shown) if shown else state_text(copy)
+        yield (state, count, host, str(copy["pid"] or ""), uptime), shown.reason if shown else ""
     if not copies.get("hosts"):
         hosts = body["addresses"]
         location = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
-        yield state_text(body, is_bad=not body["expected_exit"]), count, location, "", ""
+        state = state_text(body, is_bad=not body["expected_exit"])
+        reason = ""
+        if shown := worst_health(body["statename"], health.values()):
+            state = health_text(body["statename"], shown)
+            reason = ": ".join(filter(None, (f"on {shown.address}", shown.reason)))
+        yield (state, count, location, "", ""), reason
 
 
 def _uptime(duration_ms: int) -> str:
@@ -275,10 +308,11 @@ def _stopped_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[st
     return copies
 
 
-def _remark(body: Body, intent: str, copies: Collection[str]) -> Text:
-    """Return the remark for a process: an unexpected exit, or an operator's stop or disable."""
+def _remark(body: Body, intent: str, copies: Collection[str], health_reason: str) -> Text:
+    """Return the remark for a process: an unexpected exit, its health, or an operator's stop."""
     places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
     marks = [] if body["expected_exit"] else [Text("unexpected exit", BAD)]
+    marks += [Text(printable(health_reason))] if health_reason else []
     marks += [Text(label, QUIET)] if (label := _INTENT_LABELS.get(intent, places)) else []
     return Text(", ").join(marks)
 

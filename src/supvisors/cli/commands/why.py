@@ -16,6 +16,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
 from supvisors.cli.remote.targets import connected, expand
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
+from supvisors.cli.show.health import health_text, worst_health
 from supvisors.cli.show.tables import (
     MS_PER_S,
     Body,
@@ -24,7 +25,7 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
-from supvisors.model import namespec
+from supvisors.model import HealthState, HealthStatus, namespec
 from supvisors.shared.plain_text import printable
 
 _LABEL_WIDTH: Final = len("restarts")
@@ -143,6 +144,14 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
     yield "rule", managed
 
 
+def _state_with_health(facts: Body) -> Text:
+    state = HealthState[facts.get("health", "NONE")]
+    health = HealthStatus(facts["application_name"], facts["process_name"], facts["address"], state)
+    if worst_health(facts["statename"], [health]):
+        return health_text(facts["statename"], health)
+    return state_text(facts, is_bad=not facts["expected"])
+
+
 def show_facts(console: Console, found: Sequence[Body]) -> None:
     """Print a table of each process's state, pid, last exit and restart count on each host."""
     titles = (
@@ -163,13 +172,13 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
             (
                 namespec(each["application_name"], each["process_name"]),
                 each["address"],
-                state_text(each, is_bad=not each["expected"]),
+                _state_with_health(each),
                 str(each["pid"] or ""),
                 _describe_exit(each),
                 _run_time(each["run_time_ms"]),
                 str(each["restarts"]),
                 date_text(each["event_time_ms"]),
-                each["cause"],
+                "; ".join(filter(None, (each["cause"], each.get("health_reason")))),
             )
             for each in found
         ),

@@ -16,9 +16,10 @@ BAD: Final = "bold red"
 QUIET: Final = "dim"
 #: The style of each state, by name. Transitional states are not listed and use `BUSY`.
 STYLES: Final = {
-    **dict.fromkeys(("RUNNING", "OPERATION"), GOOD),
+    **dict.fromkeys(("RUNNING", "OPERATION", "READY"), GOOD),
     **dict.fromkeys(("FATAL", "BACKOFF", "SILENT", "ISOLATED", "CONCILIATION"), BAD),
-    **dict.fromkeys(("STOPPED", "EXITED", "UNKNOWN", "SHUTDOWN"), QUIET),
+    **dict.fromkeys(("LATE", "UNHEALTHY"), BAD),
+    **dict.fromkeys(("STOPPED", "EXITED", "UNKNOWN", "SHUTDOWN", "NONE"), QUIET),
 }
 
 

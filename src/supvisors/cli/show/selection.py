@@ -18,6 +18,7 @@ from supvisors.cli.remote.names import (
     plan_involves,
 )
 from supvisors.cli.show.tables import Body
+from supvisors.model import FAILED_HEALTH
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
 
@@ -56,6 +57,8 @@ def select(
         _filter_failed(part)
     kept = set(map(namespec_of, part["processes"]))
     part["copies"] = {name: each for name, each in status["copies"].items() if name in kept}
+    if "health" in status:
+        part["health"] = [each for each in status["health"] if namespec_of(each) in kept]
     return part
 
 
@@ -79,6 +82,8 @@ def _filter_failed(part: dict[str, Any]) -> None:
     # A warning about a process starts with its namespec. A host that it mentions is only the
     # location of the problem, so the warning does not apply to that host.
     warned = {warning.partition(" ")[0] for warning in part["warnings"]}
+    # A member that cannot reach a director has the health, but no warnings about processes.
+    warned |= {namespec_of(b) for b in part.get("health", ()) if b["statecode"] in FAILED_HEALTH}
     others = [warning for warning in part["warnings"] if ":" not in warning.partition(" ")[0]]
     part["addresses"] = [
         body

@@ -14,6 +14,7 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    HealthStatus,
     ProcessEvent,
     ProcessStatus,
     SupvisorsStatus,
@@ -68,6 +69,8 @@ def _subject(body: Body) -> str:
             return namespec(body.application_name, body.process_name)
         case ProcessEvent():
             return namespec(body.group, body.name)
+        case HealthStatus():
+            return body.namespec
 
 
 def _details(body: Body) -> str:
@@ -86,6 +89,8 @@ def _details(body: Body) -> str:
             pid = f"pid {body.pid}" if body.pid else ""
             unexpected = "" if body.expected else "unexpected"
             return ", ".join(filter(None, (f"on {body.address}", pid, unexpected)))
+        case HealthStatus():
+            return ": ".join(filter(None, (f"on {body.address}", body.reason)))
 
 
 def _is_failure(body: Body) -> bool:

@@ -9,11 +9,18 @@ from bisect import bisect_left, insort
 from collections import Counter
 from itertools import zip_longest
 
+from supvisors.cli.show.health import worst_health
 from supvisors.cli.top.agent_client import AgentClient
 from supvisors.cli.top.port_reader import LIVE, PortReader
 from supvisors.cli.top.text import natural_key
 from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
-from supvisors.model import AddressState, ProcessState, ProcessStatus, namespec
+from supvisors.model import (
+    AddressState,
+    HealthStatus,
+    ProcessState,
+    ProcessStatus,
+    namespec,
+)
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
@@ -130,6 +137,13 @@ class ClusterModel:
         self.down_hosts = {h.address_name for h in hosts if h.state is not AddressState.RUNNING}
         self.warnings = {text.partition(" ")[0]: text for text in self.summary["warnings"]}
         self.intents = {(i["kind"], i["name"]): i["wanted"] for i in self.summary["intents"]}
+
+    def health_of(self, name: str) -> HealthStatus | None:
+        """Return the health to show next to the state of a process, or None."""
+        if name not in self.cluster.health or name not in self.cluster.processes:
+            return None
+        statename = self.cluster.processes[name].state.name
+        return worst_health(statename, self.cluster.health[name].values())
 
     def dismiss_notice(self) -> None:
         self.notice = ""

@@ -33,8 +33,9 @@ from supvisors.cli.top.text import (
     time_text,
     wrap,
 )
+from supvisors.cli.top.timeline import exit_text
 from supvisors.client.errors import CommandError
-from supvisors.model import ProcessState
+from supvisors.model import ProcessFacts, ProcessState
 
 KEYS: Final = (
     ("g o, g h, g a", "Overview, Hosts, Applications"),
@@ -136,10 +137,14 @@ class DetailPanel(Panel):
         cells = dict(zip((column[0] for column in table.columns), table.cells(name), strict=False))
         if (status := model.cluster.processes.get(name)) is not None:
             cells["Hosts"] = ", ".join(status.addresses), ""
+            cells["Last exit"] = exit_text(model.cluster.facts.get(name, ProcessFacts())), ""
         if (facts := model.cluster.facts.get(name)) is not None:
             cells["Cause"] = facts.reason, ""
         cells["Requested"] = model.intents.get((self._kind, name), ""), ""
         yield from ((label, span) for label, span in cells.items() if span[0])
+        for host, health in sorted(model.cluster.health.get(name, {}).items()):
+            text = ": ".join(filter(None, (f"{health.state.name} on {host}", health.reason)))
+            yield "Health", (text, "")
         for plan in model.summary["plans"]:
             if plan_involves(name, plan):
                 yield "Plan", (f"{plan_line(plan)} · {plan['why']}", BUSY)

@@ -1,7 +1,8 @@
 """The tables of the views. Each one lists its rows, finds those with a problem, and formats them.
 
-Column widths depend only on the terminal width, so the layout stays stable. A row can still be
-formatted after its subject has been removed, because it may be selected.
+Column widths depend only on the terminal width and on whether health checks are in use, so the
+layout stays stable. A row can still be formatted after its subject has been removed, because it may
+be selected.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.show.console import BAD, BUSY, QUIET
+from supvisors.cli.show.health import health_text
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.text import (
     LAST_KNOWN,
@@ -25,7 +27,7 @@ from supvisors.cli.top.text import (
     time_text,
 )
 from supvisors.cli.top.timeline import TimelineEntry, exit_text
-from supvisors.model import ProcessFacts
+from supvisors.model import FAILED_HEALTH, ProcessFacts
 
 Row = TypeVar("Row")
 #: The subject of a row: `host`, `application` or `process` with a name, or `text` with a message.
@@ -36,6 +38,12 @@ Column = tuple[str, int, int]
 
 NAME: Final = ("Name", 23, 44)
 STATE: Final = ("State", 12, 14)
+LAST_EXIT: Final = ("Last exit", 0, 0)
+#: The columns of the process tables that change while any process has a health state.
+_WITH_HEALTH: Final[dict[Column, Column]] = {
+    STATE: ("State", 23, 24),
+    LAST_EXIT: ("Health or last exit", 0, 0),
+}
 REMOVED: Final = ("— removed", QUIET)
 _BAR_CELLS: Final = 10
 
@@ -48,6 +56,7 @@ class ViewTable(ABC, Generic[Row]):
     when_empty: ClassVar[str] = "None"
     #: Whether the rows depend on the cluster summary.
     needs_summary: ClassVar[bool] = False
+    shows_health: ClassVar[bool] = False
 
     def __init__(self, model: ClusterModel) -> None:
         self.model = model
@@ -70,7 +79,7 @@ class ViewTable(ABC, Generic[Row]):
         return " ".join(text for text, _ in self.cells(row)).casefold()
 
     def heading(self, width: int) -> Line:
-        return self._laid_out(tuple((title, QUIET) for title, _, _ in self.columns), width)
+        return self._laid_out(tuple((title, QUIET) for title, _, _ in self._layout()), width)
 
     def line(self, row: Row, width: int) -> Line:
         return self._laid_out(self.cells(row), width)
@@ -81,11 +90,16 @@ class ViewTable(ABC, Generic[Row]):
             return f"Not available: {self.model.summary_problem}"
         return self.when_empty if self.model.is_live else f"{self.when_empty} ({LAST_KNOWN})"
 
+    def _layout(self) -> tuple[Column, ...]:
+        if self.shows_health and self.model.cluster.health:
+            return tuple(_WITH_HEALTH.get(column, column) for column in self.columns)
+        return self.columns
+
     def _laid_out(self, cells: Line, width: int) -> Line:
         share = min(1.0, max(-0.3, (width - 78) / 80))
         fixed = [
             cell(text, narrow + int((wide - narrow) * share), style)
-            for (text, style), (_, narrow, wide) in zip(cells, self.columns[:-1], strict=False)
+            for (text, style), (_, narrow, wide) in zip(cells, self._layout()[:-1], strict=False)
         ]
         return (*fixed, *cells[len(fixed) :])
 
@@ -166,17 +180,26 @@ class ProcessRows(ViewTable[str]):
         ("Hosts", 12, 32),
         ("Since", 12, 13),
         ("Restarts", 10, 11),
-        ("Last exit", 0, 0),
+        LAST_EXIT,
     )
+    shows_health = True
 
     def rows(self) -> Sequence[str]:
         return self.model.index.names
 
     def problem_rows(self) -> Collection[str]:
-        return {*self.model.index.failed, *self.model.warnings, *self.model.summary["conflicts"]}
+        model = self.model
+        failed_checks = (
+            name
+            for name, by_host in model.cluster.health.items()
+            if any(each.state in FAILED_HEALTH for each in by_host.values())
+        )
+        return {*model.index.failed, *failed_checks, *model.warnings, *model.summary["conflicts"]}
 
     def search_text(self, row: str) -> str:
-        return self.model.index.search_text.get(row, row)
+        text = self.model.index.search_text.get(row, row)
+        health = self.model.health_of(row)
+        return text if health is None else f"{text} {health.state.name.casefold()}"
 
     def subject(self, row: str) -> Subject:
         return "process", row
@@ -188,6 +211,14 @@ class ProcessRows(ViewTable[str]):
         facts = model.cluster.facts.get(row, ProcessFacts())
         date_s = status.last_event_time_s
         state = state_span(status.state, status.expected_exit)
+        remark = exit_text(facts)
+        if (health := model.health_of(row)) is not None:
+            text = health_text(status.state.name, health)
+            state = (
+                f"{'✕' if health.state in FAILED_HEALTH else '◐'} {text.plain}",
+                str(text.style),
+            )
+            remark = health.reason
         since: Span = (age_text(time.time() - date_s) if date_s else "—", "")
         if not (model.is_live and model.down_hosts.isdisjoint(status.addresses)):
             state = (state[0], QUIET)
@@ -198,7 +229,7 @@ class ProcessRows(ViewTable[str]):
             (self._format_hosts(status.addresses), ""),
             since,
             (f"{facts.restarts:,}", "" if facts.restarts else QUIET),
-            (exit_text(facts), ""),
+            (remark, ""),
         )
 
     def _format_hosts(self, addresses: Sequence[str]) -> str:
@@ -296,6 +327,7 @@ class ProblemRows(ViewTable[Subject]):
 
     title = "Problems"
     columns = (NAME, STATE, ("Reason", 0, 0))
+    shows_health = True
 
     def rows(self) -> Sequence[Subject]:
         hosts, processes, applications = map(
@@ -317,6 +349,8 @@ class ProblemRows(ViewTable[Subject]):
             return ((f"— resolved: {name}", QUIET) if is_resolved else (f"▲ {name}", BUSY),)
         cells = TABLE_OF[kind](self.model).cells(name)
         why = self.model.warnings.get(name, "").removeprefix(f"{name} ")
+        if not why and (health := self.model.health_of(name)) is not None:
+            why = health.reason
         if not why and (facts := self.model.cluster.facts.get(name)) is not None:
             why = " · ".join(filter(None, (exit_text(facts), facts.reason)))
         name_and_state = cells[:2]

@@ -19,7 +19,7 @@ from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
-from supvisors.model import AddressState, ProcessInfo, ProcessState
+from supvisors.model import FAILED_HEALTH, AddressState, HealthState, ProcessInfo, ProcessState
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
@@ -71,7 +71,7 @@ class ProcessDiagnosis:
             )
 
     def warnings(self) -> Iterator[str]:
-        """Yield warnings about processes that are down, duplicated, crashing or not stopping."""
+        """Yield warnings about processes that are down, unhealthy, duplicated or not stopping."""
         failing = {
             status.application_name
             for status in self._publisher.applications()
@@ -89,6 +89,7 @@ class ProcessDiagnosis:
                 if own is not None and own.wanted == "stopped":
                     unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
             held = intent if intent is not None and intent.wanted in HELD else None
+            yield from _failed_checks(process) if process.failed_checks else ()
             if process.in_conflict:
                 yield self._conflict_warning(process)
             elif process.present:
@@ -249,6 +250,20 @@ class ProcessDiagnosis:
     def _age_s(self, address: Address, timestamp_ns: int) -> float:
         """Return the age of a timestamp that was taken with the clock of a host."""
         return (self._clock.wall_ns - timestamp_ns) / NS_PER_S + address.ahead_ms / 1000
+
+
+def _failed_checks(process: Process) -> Iterator[str]:
+    """Yield a warning for each host on which a process is LATE or UNHEALTHY."""
+    name = process.namespec
+    for address, health in sorted(process.health.items()):
+        if health.state not in FAILED_HEALTH:
+            continue
+        state = f"{process.infos[address].state.name} ({health.state.name.lower()})"
+        reason = f": {health.reason}" if health.reason else ""
+        fix = f"run 'supvisors tail {name} --stderr --address {address.name}' to see its errors"
+        if health.state is HealthState.LATE:
+            fix += ", or raise 'within' in its readiness check if it needs more time"
+        yield f"{name} is {state} on {address.name}{reason}. Hint: {fix}"
 
 
 def _has_crashed(info: ProcessInfo) -> bool:

@@ -96,12 +96,14 @@ class ProcessOnAddress:
     Attributes:
         lost: the assumed state if the host is lost, otherwise None.
         decided: why the process is shown as FATAL, if no supervisord reports that; otherwise ''.
+        health: its health on that host, or None if that is NONE.
     """
 
     address: str
     info: ProcessInfo
     lost: LostHostState | None = None
     decided: str = ""
+    health: HealthStatus | None = None
 
 
 @dataclass(slots=True, eq=False)

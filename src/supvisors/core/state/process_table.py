@@ -140,6 +140,11 @@ class ProcessTable:
                 self._loadings[address] += process.rule.expected_loading
             self._update_conflict(process)
 
+    def health(self) -> tuple[HealthStatus, ...]:
+        """Return the published health that is not NONE, by process and in address list order."""
+        checked = in_order(p for group in self._groups.values() for p in group.values() if p.health)
+        return tuple(status for process in checked for _, status in sorted(process.health.items()))
+
     def load_of(self, address: Address) -> int:
         """Return the declared load of the processes that run on a host, in percent, uncapped."""
         return self._loadings[address]
@@ -376,7 +381,13 @@ def in_order(processes: Iterable[Process]) -> list[Process]:
 def reports_on(processes: Iterable[Process]) -> tuple[ProcessOnAddress, ...]:
     """Return one entry per process and host, with the process's last state on that host."""
     return tuple(
-        ProcessOnAddress(address.name, info, process.forced.get(address), process.decision)
+        ProcessOnAddress(
+            address.name,
+            info,
+            process.forced.get(address),
+            process.decision,
+            process.health.get(address),
+        )
         for process in processes
         for address, info in sorted(process.infos.items())
     )

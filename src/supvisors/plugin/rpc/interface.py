@@ -27,9 +27,9 @@ class SupvisorsRPCInterface(ForwardingNamespace):
     def get_status(self) -> Any:
         """Return a consistent snapshot of the whole cluster.
 
-        The keys `supvisors`, `addresses`, `applications` and `processes` hold the statuses.
-        `master` is the name of the master, or empty if there is none. `warnings` is a list of
-        warning messages.
+        The keys `supvisors`, `addresses`, `applications`, `processes` and `health` hold the
+        statuses. `master` is the name of the master, or empty if there is none. `warnings` is a
+        list of warning messages.
 
         @return struct result  The statuses.
         """

@@ -154,13 +154,14 @@ class Feed:
             "address": [],
             "application": [],
             "process": [],
+            "health": [],
         }
         for body, facts in self.cluster.statuses():
             subject = subject_of(body)
             if stream_filter.matches(subject):
                 raw = raw_body(body)
                 found[subject.header].append(
-                    {"body": raw, "facts": facts} if subject.process else raw
+                    {"body": raw, "facts": facts} if subject.header == "process" else raw
                 )
         return as_json(
             {

@@ -15,6 +15,7 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    HealthStatus,
     ProcessEvent,
     ProcessStatus,
     namespec,
@@ -93,7 +94,7 @@ def subject_of(body: Body) -> Subject:
     header = dialect1.header_of(body)
     state = body.state.name
     match body:
-        case ProcessEvent(group, name, address=address):
+        case ProcessEvent(group, name, address=address) | HealthStatus(group, name, address):
             return Subject(header, state, group, namespec(group, name), (address,))
         case ProcessStatus(group, name, addresses=addresses):
             return Subject(header, state, group, namespec(group, name), addresses)

@@ -12,7 +12,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState
+from supvisors.model import (
+    AddressState,
+    ApplicationState,
+    HealthState,
+    ProcessState,
+    SupvisorsState,
+)
 from supvisors.web.feed.messages import StreamId, StreamMessage, Subject, parse_id
 from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
@@ -32,7 +38,7 @@ START_KEYS: Final = {
     ),
     "after": "Resume after the message with this id.",
 }
-_KINDS: Final = (ProcessState, ApplicationState, AddressState, SupvisorsState)
+_KINDS: Final = (ProcessState, ApplicationState, AddressState, SupvisorsState, HealthState)
 STATES: Final = sorted({name for kind in _KINDS for name in kind.__members__})
 _UNITS_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 

@@ -15,7 +15,14 @@ from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HOOK_STATES
-from supvisors.model import AddressState, AddressStatus, ApplicationStatus, Body, ProcessStatus
+from supvisors.model import (
+    AddressState,
+    AddressStatus,
+    ApplicationStatus,
+    Body,
+    HealthStatus,
+    ProcessStatus,
+)
 from supvisors.web.feed.messages import Subject, subject_of
 from supvisors.web.hooks.notification import Notification, id_of
 from supvisors.wire import body_as_dict
@@ -136,6 +143,8 @@ class ClusterWatch:
             return
         name = subject.process or subject.application or "".join(subject.addresses) or "Supvisors"
         key = f"{subject.header} {name}"
+        if isinstance(body, HealthStatus):
+            key += f" {body.address}"
         text = f"{name} is {subject.state}{_details(body)}"
         before = self.known.get(key)
         self.known[key] = text
@@ -146,6 +155,9 @@ class ClusterWatch:
             notification_id = id_of(
                 subject.header, text, self._changes[key] if timestamp else (self._local, now_ms)
             )
+            # The reason is not compared, because it can change with every attempt of a check.
+            if isinstance(body, HealthStatus) and body.reason:
+                text += f" ({body.reason})"
             data = {"t": now_ms, "body": body_as_dict(body)}
             self._pending.append(
                 (Notification(notification_id, now_ms, subject, text, data), bool(timestamp))
@@ -156,6 +168,8 @@ class ClusterWatch:
         match body:
             case ProcessStatus():
                 return body.last_event_time_s
+            case HealthStatus() if body.namespec in self._cluster.processes:
+                return self._cluster.processes[body.namespec].last_event_time_s
             case ApplicationStatus(name):
                 members = (
                     p for p in self._cluster.processes.values() if p.application_name == name
@@ -186,6 +200,8 @@ def _details(body: Body) -> str:
     match body:
         case ProcessStatus(addresses=addresses) if addresses:
             return f" on {', '.join(addresses)}"
+        case HealthStatus(address=address):
+            return f" on {address}"
         case ApplicationStatus() if body.major_failure or body.minor_failure:
             return f", with a {'major' if body.major_failure else 'minor'} failure"
     return ""

@@ -38,7 +38,7 @@ UNSUPPORTED_DATA = 1003
 OWN_CODES = 4000
 #: The other keys that each action accepts. `by` is ignored, as the token identifies the caller.
 _ACTIONS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
-_STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "board"})
+_STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "health", "board"})
 
 
 class _BinaryFrameError(Exception):
@@ -236,6 +236,8 @@ def conflated(batch: list[StreamMessage]) -> list[StreamMessage]:
         key: object = number
         if message.event in _STATUSES and (subject := message.subject) is not None:
             key = message.event, subject.process or subject.application or subject.addresses
+            if message.event == "health":
+                key = key, subject.addresses
         kept.pop(key, None)
         kept[key] = message
     return list(kept.values())

@@ -20,7 +20,7 @@ from starlette.types import ASGIApp
 
 from supvisors import __version__
 from supvisors.api.control_socket import GET_METRICS, AgentMetrics, ClusterSummary, NatsMetrics
-from supvisors.model import AddressState, ApplicationState, SupvisorsState
+from supvisors.model import AddressState, ApplicationState, HealthState, SupvisorsState
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.selection import now_ms
@@ -72,6 +72,14 @@ METRICS: Final = {
     "process_last_exit_code": (
         "application process",
         "Exit code of the last run of the process on this host.",
+    ),
+    "process_health": (
+        "application process state",
+        "1 for the current health state of the process on this host, 0 for the other states.",
+    ),
+    "process_health_restarts_total": (
+        "application process",
+        "Restarts of the process on this host because of its liveness check or memory limit.",
     ),
     "journal_bytes": ("", "Size of the event journal in bytes."),
     "journal_records": ("", "Sequence number of the latest record in the event journal."),
@@ -167,6 +175,10 @@ def host_samples(measured: AgentMetrics) -> Iterator[Sample]:
         yield "process_restarts_total", restarts, application, name
         if exit_code is not None:
             yield "process_last_exit_code", exit_code, application, name
+    for application, name, state, restarts in measured.health:
+        for each in HealthState.__members__:
+            yield "process_health", each == state, application, name, each
+        yield "process_health_restarts_total", restarts, application, name
     if measured.journal is not None:
         names = ("journal_bytes", "journal_records", "journal_lost_total")
         yield from zip(names, measured.journal, strict=True)

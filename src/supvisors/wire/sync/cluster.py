@@ -10,6 +10,8 @@ from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
     Body,
+    HealthState,
+    HealthStatus,
     ProcessEvent,
     ProcessFacts,
     ProcessStatus,
@@ -18,7 +20,8 @@ from supvisors.model import (
 )
 from supvisors.wire.dialect2 import Gone
 
-#: Identifies the subject of a status: its type, its application or address, and its process.
+#: Identifies the subject of a status: its type, its application or address, and its process. For a
+#: health status, these are its type, the namespec and the address.
 Key = tuple[type, str, str]
 
 
@@ -31,6 +34,8 @@ def key_of(body: Body) -> Key:
             return ApplicationStatus, body.application_name, ""
         case ProcessStatus():
             return ProcessStatus, body.application_name, body.process_name
+        case HealthStatus():
+            return HealthStatus, body.namespec, body.address
     return type(body), "", ""
 
 
@@ -43,6 +48,8 @@ class Cluster:
         addresses, applications: statuses by name.
         processes: statuses by namespec (`group:name`).
         facts: details such as the exit code, by namespec. A process without details has no entry.
+        health: the results of health checks, by namespec and then by host. There is no entry for
+            the state NONE.
     """
 
     def __init__(self) -> None:
@@ -51,6 +58,7 @@ class Cluster:
         self._applications: dict[str, ApplicationStatus] = {}
         self._processes: dict[str, ProcessStatus] = {}
         self._facts: dict[str, ProcessFacts] = {}
+        self._health: dict[str, dict[str, HealthStatus]] = {}
 
     @property
     def addresses(self) -> Mapping[str, AddressStatus]:
@@ -68,6 +76,10 @@ class Cluster:
     def facts(self) -> Mapping[str, ProcessFacts]:
         return MappingProxyType(self._facts)
 
+    @property
+    def health(self) -> Mapping[str, Mapping[str, HealthStatus]]:
+        return MappingProxyType(self._health)
+
     def statuses(self) -> Iterator[tuple[Body, ProcessFacts | None]]:
         """Yield (status, details) pairs. Only processes have details, such as their exit code."""
         if self.supvisors is not None:
@@ -76,6 +88,8 @@ class Cluster:
             yield from ((status, None) for status in table.values())
         for name, status in self._processes.items():
             yield status, self._facts.get(name)
+        for by_host in self._health.values():
+            yield from ((status, None) for status in by_host.values())
 
     def apply(self, body: Body, facts: ProcessFacts | None = None) -> bool:
         """Store a status and return whether it changed anything."""
@@ -95,8 +109,19 @@ class Cluster:
                 if facts is not None:
                     self._facts[name] = facts
                 return _put(self._processes, name, body) or is_new
+            case HealthStatus():
+                return self._apply_health(body)
             case ProcessEvent():
                 return False
+
+    def _apply_health(self, status: HealthStatus) -> bool:
+        by_host = self._health.setdefault(status.namespec, {})
+        if status.state is not HealthState.NONE:
+            return _put(by_host, status.address, status)
+        before = by_host.pop(status.address, None)
+        if not by_host:
+            del self._health[status.namespec]
+        return before is not None
 
     def remove(self, gone: Gone) -> bool:
         """Remove an application or a process, and return whether it was present."""
@@ -111,6 +136,16 @@ class Cluster:
         names = {name for kind, name, _ in keys if kind is AddressStatus}
         for name in self._addresses.keys() - names:
             del self._addresses[name]
+
+    def health_missing_in(self, keys: Iterable[Key]) -> list[HealthStatus]:
+        """Return the stored health statuses that a new snapshot lacks, by namespec and host."""
+        known = set(keys)
+        return [
+            status
+            for _, by_host in sorted(self._health.items())
+            for _, status in sorted(by_host.items())
+            if key_of(status) not in known
+        ]
 
     def missing_in(self, keys: Iterable[Key]) -> list[Gone]:
         """Return the stored processes and applications that a new snapshot (`keys`) lacks.

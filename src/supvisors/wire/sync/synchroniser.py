@@ -271,11 +271,11 @@ class _StatusTracker:
         """Replace the cluster state with a snapshot, unless the snapshot is older."""
         seqs = snapshot.positions.seqs
         if self._last_seqs is not None and any(
-            seqs[name] < seq for name, seq in self._last_seqs.items()
+            seqs.get(name, 0) < seq for name, seq in self._last_seqs.items()
         ):
             return []
         outputs = self._catch_up(snapshot.positions)
-        self._last_seqs = {name: seqs[name] for name in self._names}
+        self._last_seqs = {name: seqs.get(name, 0) for name in self._names}
         self._request.answered()
         changes = self._difference(snapshot)
         if not self.has_joined:
@@ -286,7 +286,8 @@ class _StatusTracker:
     def _catch_up(self, positions: Positions) -> list[Output]:
         if self._last_seqs is None:
             return []
-        return [gap for name in self._names for gap in self._advance(name, positions.seqs[name])]
+        seqs = positions.seqs
+        return [gap for name in self._names for gap in self._advance(name, seqs.get(name, 0))]
 
     def _advance(self, name: str, seq: int) -> list[Output]:
         assert self._last_seqs is not None
@@ -303,6 +304,9 @@ class _StatusTracker:
             for body, facts in snapshot.statuses
             if self._cluster.apply(body, facts)
         ]
+        for health in self._cluster.health_missing_in(keys):
+            self._cluster.apply(health.cleared())
+            outputs.append(Status(health.cleared(), None, snapshot.positions.t))
         for gone in self._cluster.missing_in(keys):
             self._cluster.remove(gone)
             outputs.append(Vanished(gone.application, gone.process))

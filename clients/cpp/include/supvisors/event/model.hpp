@@ -1,4 +1,4 @@
-// The five messages of the event interface as structs, and their states as enums.
+// The messages of the event interface as structs, and their states as enums.
 //
 // State codes and names never change (see wire/README.md). Times are plain integers with the unit
 // in their name, because a malicious value could overflow std::chrono's nanoseconds.
@@ -54,6 +54,15 @@ enum class ProcessState {
     unknown = 1000,
 };
 
+// The result of the health checks of a process on one host.
+enum class HealthState {
+    none = 0,       // not alive, or without checks
+    waiting = 1,    // not RUNNING yet, or the readiness check has not passed yet
+    ready = 2,
+    late = 3,       // the readiness check has not passed in time
+    unhealthy = 4,  // the liveness check has failed, or the memory limit is exceeded
+};
+
 // A state and its name in the protocol.
 template <class State>
 struct Named {
@@ -104,6 +113,15 @@ inline constexpr std::array<Named<ProcessState>, 8> states<ProcessState>{{
     {ProcessState::exited, "EXITED"},
     {ProcessState::fatal, "FATAL"},
     {ProcessState::unknown, "UNKNOWN"},
+}};
+
+template <>
+inline constexpr std::array<Named<HealthState>, 5> states<HealthState>{{
+    {HealthState::none, "NONE"},
+    {HealthState::waiting, "WAITING"},
+    {HealthState::ready, "READY"},
+    {HealthState::late, "LATE"},
+    {HealthState::unhealthy, "UNHEALTHY"},
 }};
 
 // Returns the name of a state in the protocol, or an empty string for an invalid value.
@@ -171,9 +189,18 @@ struct ProcessEvent {
     std::string address;
 };
 
+// The health of one process on one host. Header: health.
+struct HealthStatus {
+    std::string application_name;
+    std::string process_name;
+    std::string address;
+    HealthState state = HealthState::none;
+    std::string reason;  // why it is waiting, late or unhealthy; only for display
+};
+
 // Any message of the event interface. Use std::visit or std::get_if to access it.
 using Event = std::variant<SupvisorsStatus, AddressStatus, ApplicationStatus, ProcessStatus,
-                           ProcessEvent>;
+                           ProcessEvent, HealthStatus>;
 
 // Combines lambdas into a visitor: std::visit(overloaded{[](const ProcessEvent& e) {…}, …}, event).
 template <class... Lambdas>
@@ -216,6 +243,13 @@ overloaded(Lambdas...) -> overloaded<Lambdas...>;
     return fields(a) == fields(b);
 }
 
+[[nodiscard]] inline bool operator==(const HealthStatus& a, const HealthStatus& b) {
+    const auto fields = [](const HealthStatus& s) {
+        return std::tie(s.application_name, s.process_name, s.address, s.state, s.reason);
+    };
+    return fields(a) == fields(b);
+}
+
 [[nodiscard]] inline bool operator!=(const SupvisorsStatus& a, const SupvisorsStatus& b) {
     return !(a == b);
 }
@@ -229,6 +263,9 @@ overloaded(Lambdas...) -> overloaded<Lambdas...>;
     return !(a == b);
 }
 [[nodiscard]] inline bool operator!=(const ProcessEvent& a, const ProcessEvent& b) {
+    return !(a == b);
+}
+[[nodiscard]] inline bool operator!=(const HealthStatus& a, const HealthStatus& b) {
     return !(a == b);
 }
 

@@ -106,6 +106,19 @@ struct Schema<ProcessEvent> {
     };
 };
 
+template <>
+struct Schema<HealthStatus> {
+    static constexpr std::string_view header = "health";
+    static constexpr std::tuple keys{
+        Key{"application_name", &HealthStatus::application_name},
+        Key{"process_name", &HealthStatus::process_name},
+        Key{"address", &HealthStatus::address},
+        Key{"statecode", &HealthStatus::state},
+        NameOf{"statename", &HealthStatus::state},
+        Key{"reason", &HealthStatus::reason},
+    };
+};
+
 // Calls a function with each key of a body, in their order.
 template <class Body, class Function>
 constexpr void for_each_key(Function&& function) {

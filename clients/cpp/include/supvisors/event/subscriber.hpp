@@ -41,6 +41,7 @@ public:
     virtual void on_application_status(const ApplicationStatus& /*status*/) {}
     virtual void on_process_status(const ProcessStatus& /*status*/) {}
     virtual void on_process_event(const ProcessEvent& /*event*/) {}
+    virtual void on_health_status(const HealthStatus& /*status*/) {}
 };
 
 // Calls the listener's method for this type of event.
@@ -52,6 +53,7 @@ inline void dispatch(const Event& event, Listener& listener) {
             [&](const ApplicationStatus& status) { listener.on_application_status(status); },
             [&](const ProcessStatus& status) { listener.on_process_status(status); },
             [&](const ProcessEvent& happened) { listener.on_process_event(happened); },
+            [&](const HealthStatus& status) { listener.on_health_status(status); },
         },
         event);
 }
@@ -79,6 +81,7 @@ public:
     void subscribe_application_status() { connection_.subscribe(header_of<ApplicationStatus>); }
     void subscribe_process_status() { connection_.subscribe(header_of<ProcessStatus>); }
     void subscribe_process_event() { connection_.subscribe(header_of<ProcessEvent>); }
+    void subscribe_health_status() { connection_.subscribe(header_of<HealthStatus>); }
 
     void unsubscribe_all() { connection_.unsubscribe(""); }
     void unsubscribe_supvisors_status() { connection_.unsubscribe(header_of<SupvisorsStatus>); }
@@ -88,6 +91,7 @@ public:
     }
     void unsubscribe_process_status() { connection_.unsubscribe(header_of<ProcessStatus>); }
     void unsubscribe_process_event() { connection_.unsubscribe(header_of<ProcessEvent>); }
+    void unsubscribe_health_status() { connection_.unsubscribe(header_of<HealthStatus>); }
 
     // Returns the next event. Returns std::nullopt after `timeout`, or when a signal interrupts the
     // wait, so that your loop can check a flag that the signal handler set. A timeout of 0 does not

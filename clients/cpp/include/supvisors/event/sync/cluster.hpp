@@ -34,6 +34,8 @@ public:
     // Indexed by namespec ("group:name"). A process without known details has no entry in facts().
     [[nodiscard]] const Table<ProcessStatus>& processes() const noexcept { return processes_; }
     [[nodiscard]] const Table<Facts>& facts() const noexcept { return facts_; }
+    // Indexed by namespec, and then by host. There is no entry for HealthState::none.
+    [[nodiscard]] const Table<Table<HealthStatus>>& health() const noexcept { return health_; }
 
     // Stores a status, and returns whether it changed anything.
     bool apply(const detail::StatusItem& item) {
@@ -55,6 +57,7 @@ public:
                     return put(processes_, name, status) || has_new_facts;
                 },
                 [](const ProcessEvent&) { return false; },
+                [&](const HealthStatus& status) { return put_health(status); },
             },
             item.body);
     }
@@ -69,8 +72,34 @@ public:
         return processes_.erase(name) != 0;
     }
 
-    // Removes all entries that are not in a snapshot. Returns the removed processes, followed by
-    // the removed applications. A host that is not in the snapshot is no longer in the address
+    // Removes the health statuses that are not in a snapshot. Returns HealthState::none for each of
+    // them, sorted by namespec and host.
+    [[nodiscard]] std::vector<HealthStatus> keep_only_health(
+        const std::vector<detail::StatusItem>& items) {
+        std::set<std::pair<std::string, std::string>> listed;
+        for (const detail::StatusItem& item : items) {
+            if (const auto* status = std::get_if<HealthStatus>(&item.body)) {
+                listed.emplace(namespec(status->application_name, status->process_name),
+                               status->address);
+            }
+        }
+        std::vector<HealthStatus> cleared;
+        for (const auto& [name, by_host] : health_) {
+            for (const auto& [host, status] : by_host) {
+                if (listed.count({name, host}) == 0) {
+                    cleared.push_back(
+                        {status.application_name, status.process_name, host, HealthState::none, {}});
+                }
+            }
+        }
+        for (const HealthStatus& status : cleared) {
+            put_health(status);
+        }
+        return cleared;
+    }
+
+    // Removes all other entries that are not in a snapshot. Returns the removed processes, followed
+    // by the removed applications. A host that is not in the snapshot is no longer in the address
     // list.
     [[nodiscard]] std::vector<Vanished> keep_only(const std::vector<detail::StatusItem>& items) {
         std::set<std::string, std::less<>> addresses;
@@ -128,11 +157,25 @@ private:
         return facts ? put(facts_, name, *facts) : facts_.erase(name) != 0;
     }
 
+    bool put_health(const HealthStatus& status) {
+        const std::string name = namespec(status.application_name, status.process_name);
+        Table<HealthStatus>& by_host = health_[name];
+        if (status.state != HealthState::none) {
+            return put(by_host, status.address, status);
+        }
+        const bool existed = by_host.erase(status.address) != 0;
+        if (by_host.empty()) {
+            health_.erase(name);
+        }
+        return existed;
+    }
+
     std::optional<SupvisorsStatus> supvisors_;
     Table<AddressStatus> addresses_;
     Table<ApplicationStatus> applications_;
     Table<ProcessStatus> processes_;
     Table<Facts> facts_;
+    Table<Table<HealthStatus>> health_;
 };
 
 }  // namespace supvisors::event

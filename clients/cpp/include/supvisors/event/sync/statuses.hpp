@@ -133,6 +133,10 @@ private:
                 outputs.emplace_back(change(item, snapshot.positions.time_ms));
             }
         }
+        for (HealthStatus& cleared : cluster_.keep_only_health(snapshot.statuses)) {
+            outputs.emplace_back(
+                Change{std::move(cleared), std::nullopt, std::nullopt, snapshot.positions.time_ms});
+        }
         for (Vanished& gone : cluster_.keep_only(snapshot.statuses)) {
             outputs.emplace_back(std::move(gone));
         }

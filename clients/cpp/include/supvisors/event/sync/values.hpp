@@ -48,7 +48,11 @@ struct Positions {
     std::optional<Position> journal;
     Sources sources;
 
-    [[nodiscard]] std::int64_t seq_of(std::string_view name) const { return seqs.find(name)->second; }
+    // `health` is listed only after its first message.
+    [[nodiscard]] std::int64_t seq_of(std::string_view name) const {
+        const auto found = seqs.find(name);
+        return found == seqs.end() ? 0 : found->second;
+    }
 };
 
 struct PageMeta {

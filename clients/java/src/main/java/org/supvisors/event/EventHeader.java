@@ -53,7 +53,17 @@ public enum EventHeader {
             "expected",
             "now",
             "pid",
-            "address");
+            "address"),
+    /** The health of a process on one host: {@link SupvisorsHealthInfo}. */
+    HEALTH(
+            "health",
+            SupvisorsHealthInfo::new,
+            "application_name",
+            "process_name",
+            "address",
+            "statecode",
+            "statename",
+            "reason");
 
     /** Builds a message from the fields of its body. */
     @FunctionalInterface

@@ -7,7 +7,7 @@ package org.supvisors.event;
  * <p>The numbers are the agent's sequence numbers for this header. If the events are no longer in
  * the agent's journal, they are journal record numbers.
  *
- * @param header one of the five headers, or {@code removed}
+ * @param header one of the headers, or {@code removed}
  * @param first the number of the first lost message
  * @param last the number of the last lost message, or 0 if it is unknown
  */

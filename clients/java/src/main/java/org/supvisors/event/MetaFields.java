@@ -149,7 +149,7 @@ final class MetaFields {
         for (String name : seqs.values.keySet()) {
             found.put(name, seqs.number(name));
         }
-        for (String name : Topics.SEQUENCED) {
+        for (String name : Topics.ALWAYS_SEQUENCED) {
             seqs.value(name); // throws if the key is missing
         }
         return Map.copyOf(found);

@@ -83,19 +83,22 @@ final class StatusLog {
 
     /** Replaces the cluster state with a snapshot, unless the snapshot is older. */
     void adopt(SyncMessage.Snapshot snapshot, List<SyncOutput> outputs) {
-        Map<String, Long> seqs = snapshot.positions().seqs();
+        Map<String, Long> seqs = new HashMap<>();
+        names.forEach(name -> seqs.put(name, snapshot.positions().seqs().getOrDefault(name, 0L)));
         if (lastSeqs != null && names.stream().anyMatch(key -> seqs.get(key) < lastSeqs.get(key))) {
             return;
         }
         catchUp(snapshot.positions(), outputs);
-        lastSeqs = new HashMap<>(seqs);
-        lastSeqs.keySet().retainAll(names);
+        lastSeqs = seqs;
         request.answered();
         List<SyncOutput> changes = new ArrayList<>();
         for (SyncOutput.Status status : snapshot.statuses()) {
             if (cluster.apply(status.body(), status.facts())) {
                 changes.add(status);
             }
+        }
+        for (SupvisorsHealthInfo cleared : cluster.retainHealth(snapshot.statuses())) {
+            changes.add(new SyncOutput.Status(cleared, null, snapshot.positions().timeMs()));
         }
         changes.addAll(cluster.retain(snapshot.statuses()));
         if (hasJoined) {
@@ -110,7 +113,7 @@ final class StatusLog {
         boolean isBehind = false;
         if (lastSeqs != null) {
             for (String name : names) {
-                isBehind |= advance(name, positions.seqs().get(name), outputs);
+                isBehind |= advance(name, positions.seqs().getOrDefault(name, 0L), outputs);
             }
         }
         return isBehind;

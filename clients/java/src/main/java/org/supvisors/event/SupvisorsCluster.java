@@ -2,12 +2,14 @@ package org.supvisors.event;
 
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.Comparator;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 
 /**
  * The client's copy of the cluster state: the latest status of each host, application and process.
@@ -18,10 +20,23 @@ public final class SupvisorsCluster {
     /** The status of a process and its details, which may be null. */
     private record Process(SupvisorsProcessInfo info, ProcessFacts facts) {}
 
+    /** Identifies a process on one host. */
+    private record Replica(String namespec, String address) {
+        static final Comparator<Replica> ORDER =
+                Comparator.comparing(Replica::namespec, Names.ORDER)
+                        .thenComparing(Replica::address, Names.ORDER);
+
+        static Replica of(SupvisorsHealthInfo info) {
+            String namespec = info.getApplicationName() + ":" + info.getProcessName();
+            return new Replica(namespec, info.getAddress());
+        }
+    }
+
     private SupvisorsStatus supvisors;
     private final Map<String, SupvisorsAddressInfo> addresses = new LinkedHashMap<>();
     private final Map<String, SupvisorsApplicationInfo> applications = new LinkedHashMap<>();
     private final Map<String, Process> processes = new LinkedHashMap<>();
+    private final Map<Replica, SupvisorsHealthInfo> health = new TreeMap<>(Replica.ORDER);
 
     SupvisorsCluster() {}
 
@@ -85,6 +100,22 @@ public final class SupvisorsCluster {
         return processes.values().stream().map(Process::info).toList();
     }
 
+    /**
+     * Returns the latest health of a process on a host.
+     *
+     * @param namespec {@code application:process}
+     * @param address the name of the host
+     * @return the health, or empty if it is NONE
+     */
+    public synchronized Optional<SupvisorsHealthInfo> getHealth(String namespec, String address) {
+        return Optional.ofNullable(health.get(new Replica(namespec, address)));
+    }
+
+    /** {@return a copy of all health statuses that are not NONE, sorted by process and host} */
+    public synchronized List<SupvisorsHealthInfo> getHealth() {
+        return List.copyOf(health.values());
+    }
+
     /** Stores a status, and returns whether it changed anything. */
     synchronized boolean apply(SupvisorsMessage body, ProcessFacts facts) {
         if (body instanceof SupvisorsStatus status) {
@@ -102,6 +133,11 @@ public final class SupvisorsCluster {
             Process process = new Process(info, facts);
             return !process.equals(processes.put(namespec(info), process));
         }
+        if (body instanceof SupvisorsHealthInfo info) {
+            return info.getHealthState() == HealthState.NONE
+                    ? health.remove(Replica.of(info)) != null
+                    : !info.equals(health.put(Replica.of(info), info));
+        }
         return false; // a process event is not a status
     }
 
@@ -113,7 +149,28 @@ public final class SupvisorsCluster {
     }
 
     /**
-     * Removes all entries that are not in a snapshot.
+     * Removes the health statuses that are not in a snapshot.
+     *
+     * @return the status NONE for each of them, sorted by process and host
+     */
+    synchronized List<SupvisorsHealthInfo> retainHealth(Collection<SyncOutput.Status> statuses) {
+        Set<Replica> listed = new HashSet<>();
+        for (SyncOutput.Status status : statuses) {
+            if (status.body() instanceof SupvisorsHealthInfo info) {
+                listed.add(Replica.of(info));
+            }
+        }
+        List<SupvisorsHealthInfo> cleared =
+                health.values().stream()
+                        .filter(info -> !listed.contains(Replica.of(info)))
+                        .map(SupvisorsHealthInfo::cleared)
+                        .toList();
+        health.keySet().retainAll(listed);
+        return cleared;
+    }
+
+    /**
+     * Removes all other entries that are not in a snapshot.
      *
      * @return the removed processes, then the removed applications, each sorted by name
      */

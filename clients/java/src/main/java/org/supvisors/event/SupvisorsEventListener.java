@@ -42,4 +42,11 @@ public interface SupvisorsEventListener {
      * @param event the state change
      */
     default void onProcessEvent(SupvisorsProcessEvent event) {}
+
+    /**
+     * Called when the health of a process has changed on one host.
+     *
+     * @param status the new health
+     */
+    default void onHealthStatus(SupvisorsHealthInfo status) {}
 }

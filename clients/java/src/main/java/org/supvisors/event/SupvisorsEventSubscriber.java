@@ -112,6 +112,11 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
         subscribeTo(EventHeader.EVENT);
     }
 
+    /** Subscribes to the health of processes. */
+    public void subscribeToHealthStatus() {
+        subscribeTo(EventHeader.HEALTH);
+    }
+
     /** Cancels one call of {@link #subscribeToAll}. */
     public void unsubscribeFromAll() {
         requests.add(socket -> socket.unsubscribe(ALL));
@@ -140,6 +145,11 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     /** Cancels one call of {@link #subscribeToProcessEvent}. */
     public void unsubscribeFromProcessEvent() {
         unsubscribeFrom(EventHeader.EVENT);
+    }
+
+    /** Cancels one call of {@link #subscribeToHealthStatus}. */
+    public void unsubscribeFromHealthStatus() {
+        unsubscribeFrom(EventHeader.HEALTH);
     }
 
     /**

@@ -13,7 +13,8 @@ public abstract sealed class SupvisorsMessage
                 SupvisorsAddressInfo,
                 SupvisorsApplicationInfo,
                 SupvisorsProcessInfo,
-                SupvisorsProcessEvent {
+                SupvisorsProcessEvent,
+                SupvisorsHealthInfo {
 
     SupvisorsMessage() {}
 

@@ -107,6 +107,7 @@ class ContractTest {
         assertCodes(EventHeader.ADDRESS, AddressState.values(), AddressState::getCode);
         assertCodes(EventHeader.APPLICATION, ApplicationState.values(), ApplicationState::getCode);
         assertCodes(EventHeader.PROCESS, ProcessState.values(), ProcessState::getCode);
+        assertCodes(EventHeader.HEALTH, HealthState.values(), HealthState::getCode);
     }
 
     private static <S extends Enum<S>> void assertCodes(

@@ -130,6 +130,9 @@ class TranscriptsTest {
                         .sorted(Comparator.comparing(TranscriptsTest::namespec, Names.ORDER))
                         .map(info -> process(cluster, info))
                         .toList());
+        if (!cluster.getHealth().isEmpty()) {
+            mirror.put("health", cluster.getHealth().stream().map(SupvisorsMessage::asMap).toList());
+        }
         return mirror;
     }
 

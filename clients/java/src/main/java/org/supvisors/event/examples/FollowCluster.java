@@ -19,6 +19,7 @@ import org.supvisors.event.ProcessFacts;
 import org.supvisors.event.SupvisorsAddressInfo;
 import org.supvisors.event.SupvisorsApplicationInfo;
 import org.supvisors.event.SupvisorsCluster;
+import org.supvisors.event.SupvisorsHealthInfo;
 import org.supvisors.event.SupvisorsMessage;
 import org.supvisors.event.SupvisorsProcessEvent;
 import org.supvisors.event.SupvisorsProcessInfo;
@@ -88,6 +89,7 @@ public final class FollowCluster implements SupvisorsSyncListener {
         cluster.getAddresses().forEach(this::printState);
         cluster.getApplications().forEach(this::printState);
         cluster.getProcesses().forEach(this::printState);
+        cluster.getHealth().forEach(this::printState);
         saveCursor();
     }
 
@@ -109,6 +111,11 @@ public final class FollowCluster implements SupvisorsSyncListener {
     @Override
     public void onProcessStatus(SupvisorsProcessInfo status, Optional<ProcessFacts> facts) {
         printChange(status, facts);
+    }
+
+    @Override
+    public void onHealthStatus(SupvisorsHealthInfo status) {
+        printChange(status, Optional.empty());
     }
 
     @Override

@@ -8,6 +8,7 @@ import org.supvisors.event.SupvisorsApplicationInfo;
 import org.supvisors.event.SupvisorsErrorHandler;
 import org.supvisors.event.SupvisorsEventListener;
 import org.supvisors.event.SupvisorsEventSubscriber;
+import org.supvisors.event.SupvisorsHealthInfo;
 import org.supvisors.event.SupvisorsMessage;
 import org.supvisors.event.SupvisorsProcessEvent;
 import org.supvisors.event.SupvisorsProcessInfo;
@@ -73,6 +74,11 @@ public final class PrintEvents implements SupvisorsEventListener {
     @Override
     public void onProcessEvent(SupvisorsProcessEvent event) {
         print(event);
+    }
+
+    @Override
+    public void onHealthStatus(SupvisorsHealthInfo status) {
+        print(status);
     }
 
     private void print(SupvisorsMessage message) {
