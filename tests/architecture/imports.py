@@ -119,6 +119,7 @@ ALLOWED = {
     ),
     "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
+    "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(
         "api bus config core journal keys model publisher rules runs shared storage system wire",
         "msgspec zmq",

@@ -25,6 +25,7 @@ ENTRIES = {
     "supvisors.client.subscriber": "the clients of the event interface",
     "supvisors.plugin": "supervisord, by its option supervisor.rpcinterface_factory",
     "supvisors.supervisorctl": "supervisorctl, by its option supervisor.ctl_factory",
+    "supvisors.supvisorsctl": "supervisorctl, by that option in a classic configuration",
     "supvisors.utils": "the clients of the event interface",
 }
 

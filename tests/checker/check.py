@@ -10,7 +10,12 @@ from tests.checker.causes import Causes
 from tests.checker.commands import check_commands
 from tests.checker.convergence import check_convergence
 from tests.checker.history import History
-from tests.checker.ordering import check_rolling_restarts, check_start_order, check_stop_order
+from tests.checker.ordering import (
+    check_application_order,
+    check_rolling_restarts,
+    check_start_order,
+    check_stop_order,
+)
 from tests.checker.report import Report
 from tests.checker.safety import check_causes, check_one_copy, check_stops_hold
 from tests.checker.slots import Cluster
@@ -30,6 +35,7 @@ def check(history: History, now_s: float) -> Report:
     check_stops_hold(cluster, report)
     check_start_order(cluster, causes, report)
     check_stop_order(cluster, causes, report)
+    check_application_order(cluster, causes, report)
     check_rolling_restarts(cluster, causes, report)
     check_commands(cluster, report)
     check_convergence(cluster, causes, report)

@@ -98,7 +98,7 @@ def _newer_request(cluster: Cluster, slot: Slot, last: Run) -> Write | None:
             # Starting an application that is in service does not repeat its jobs.
             is_done = last.ending is Ending.COMPLETED
             is_whole = command.action is Action.START_APPLICATION
-            if not (is_done and is_whole) or cluster.finds_all_down(command):
+            if not (is_done and is_whole) or cluster.finds_all_down(command, slot.application):
                 return write
     return None
 

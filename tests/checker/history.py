@@ -119,6 +119,7 @@ class Command:
     Attributes:
         host: where it was issued.
         targets: namespecs, one application or one host, depending on `action`.
+        is_for_all: it is `start --all` or `stop --all`, and `targets` has several applications.
         waits: a success means that the work is finished, not only that it was accepted.
         at_a_time: the limit of a rolling restart.
         strategy: the argument of CONCILIATE.
@@ -130,6 +131,7 @@ class Command:
     host: str
     issued_s: float
     targets: tuple[str, ...] = ()
+    is_for_all: bool = False
     waits: bool = False
     at_a_time: int = 1
     strategy: ConciliationStrategy | None = None

@@ -155,7 +155,10 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
         return False
     is_restart = all(
         cause.restarts
-        or (isinstance(cause.source, Command) and cluster.finds_all_down(cause.source))
+        or (
+            isinstance(cause.source, Command)
+            and cluster.finds_all_down(cause.source, slot.application)
+        )
         for cause in found
     )
     is_restart = is_restart and not slot.disabled.possibly_set(since_s, at_s)
@@ -267,6 +270,81 @@ def _check_has_stopped(
             is_away = cluster.timeline.is_disturbed(run.host, since_s, at_s)
             violation = Violation(Property.ORDER, "stop", at_s, detail)
             report.add(violation, Exemption.PARTITION if is_away else None)
+
+
+def check_application_order(cluster: Cluster, causes: Causes, report: Report) -> None:
+    """Check that `start --all` and `stop --all` follow the sequences of the applications."""
+    for slot, run in agent_starts(cluster):
+        found = _application_start(causes, slot, run)
+        for other in _ahead_in_sequence(cluster, slot, found, run.start_s):
+            if why := _why_too_early(cluster, causes, other, run, found):
+                _report_order(cluster, run, other, why, report)
+    for slot in cluster.slots:
+        for run in slot.runs:
+            found = causes.of_stop.get(run, [])
+            for other in _ahead_in_sequence(cluster, slot, found, run.stopping_s):
+                _check_has_stopped(cluster, other, run, found[0].at_s, report)
+
+
+def _why_too_early(
+    cluster: Cluster, causes: Causes, earlier: Slot, run: Run, found: list[Cause]
+) -> str:
+    """Return why a run of `start --all` had to wait for a slot of an earlier application, or ''."""
+    since_s = found[0].at_s
+    runs = [each for each in earlier.runs if each.start_s >= since_s]
+    if not runs or not earlier.rule.single:
+        return ""
+    first = runs[0]
+    its_causes = [c for c in causes.of_start.get(first, []) if c.kind is not Kind.RESUMPTION]
+    if _sole_command(its_causes) is not found[0].source:
+        return ""
+    is_latest = [each for each in runs if each.start_s < run.start_s] == [first]
+    if is_latest and (why := _in_progress(cluster, earlier, found, run.start_s)):
+        return why
+    # A failure may have held up the earlier application, which then no longer delays later ones.
+    members = cluster.members(earlier.application)
+    may_be_held_up = any(is_blocking(each) or causes.failures[each] for each in members)
+    is_overtaken = (
+        not may_be_held_up
+        and all(_is_over(cluster, r, run.start_s) for r in earlier.runs if r.start_s < since_s)
+        and not _may_be_stopped(earlier, found, since_s, run.start_s)
+        and _had_to_precede(cluster, earlier, first, run)
+    )
+    return _TOO_LATE if is_overtaken else ""
+
+
+def _sole_command(found: list[Cause]) -> Command | None:
+    """Return the `start --all` or `stop --all` that is the only cause of a start or stop."""
+    source = found[0].source if found else None
+    is_sole = all(cause.source is source and cause.kind in ORDERED for cause in found)
+    return source if isinstance(source, Command) and source.is_for_all and is_sole else None
+
+
+def _ahead_in_sequence(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> list[Slot]:
+    """Return the slots of the applications that a command for all must handle before a slot's.
+
+    An application no longer takes part once a later command has taken it over.
+    """
+    command = _sole_command(found)
+    if command is None:
+        return []
+    rules = cluster.configuration.applications
+    is_stop = command.action is Action.STOP_APPLICATION
+    places = {n: -rule.stop_rank if is_stop else rule.start_sequence for n, rule in rules.items()}
+    calm_after = cluster.timeline.calm_after
+    return [
+        other
+        for name in command.targets
+        if places[name] < places[slot.application]
+        and not any(
+            each is not command
+            and each.issued_s <= at_s
+            and command.issued_s <= calm_after(each.issued_s)
+            for member in cluster.members(name)
+            for each in member.commands
+        )
+        for other in cluster.members(name)
+    ]
 
 
 def check_rolling_restarts(cluster: Cluster, causes: Causes, report: Report) -> None:

@@ -151,11 +151,11 @@ class Cluster:
         runs = (run for run in slot.runs if run.start_s <= known_s)
         return [run for run in runs if self.reported_s(run, run.end_s) > command.issued_s]
 
-    def finds_all_down(self, command: Command) -> bool:
+    def finds_all_down(self, command: Command, application: str) -> bool:
         """Return whether a start of an application certainly found none of its programs alive."""
         since_s = command.issued_s - self.deadlines.message_s
         until_s = command.issued_s + self.deadlines.message_s
-        members = self.members(command.targets[0])
+        members = self.members(application)
         others = {other for slot in members for other in slot.commands} - {command}
         runs = [run for slot in members for run in self.possibly_alive(slot, command)]
         return (

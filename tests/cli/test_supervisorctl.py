@@ -16,6 +16,7 @@ from supervisor import rpcinterface
 from supervisor.supervisorctl import Controller, DefaultControllerPlugin, LSBInitExitStatuses
 from supervisor.xmlrpc import Faults
 
+from supvisors import supvisorsctl
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.supervisorctl import make_supvisors_controller_plugin
 from supvisors.supervisorctl.arguments import usage
@@ -48,13 +49,18 @@ def server() -> Server:
     return Server()
 
 
-def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]:
+def run(
+    server: Server,
+    line: str,
+    interactive: bool = False,
+    factory: Any = make_supvisors_controller_plugin,
+) -> tuple[str, int]:
     """Run a line of supervisorctl; return what it prints, and its exit status."""
     options = SimpleNamespace(
         prompt="supervisor",
         plugin_factories=[
             ("default", DefaultControllerPlugin, {}),
-            ("supvisors", make_supvisors_controller_plugin, {}),
+            ("supvisors", factory, {}),
         ],
         interactive=interactive,
         getServerProxy=lambda: server,
@@ -318,3 +324,71 @@ def test_nested_values_are_printed_as_an_indented_tree() -> None:
     assert tree("1.1") == ["1.1"]
     assert tree({"date_ms": 1_769_860_800_123.0}) == ["date_ms: 1769860800123"]
     assert tree(0.5) == ["0.5"]
+
+
+# --- the aliases of classic Supvisors ------------------------------------------------------
+
+CLASSIC = supvisorsctl.make_supvisors_controller_plugin
+
+
+@pytest.mark.parametrize(
+    ("line", "equivalent"),
+    [
+        ("master", "smaster"),
+        ("strategies", "sstrategies"),
+        ("conflicts", "sconflicts"),
+        ("address_status", "saddresses"),
+        ("instance_status all", "saddresses"),
+        ("instance_status a b", "saddresses a; saddresses b"),
+        ("application_info shop", "sapplications shop"),
+        ("application_rules a b", "sapplication_rules a; sapplication_rules b"),
+        ("process_rules g:*", "sprocess_rules g:*"),
+        ("conciliate STOP", "sconciliate STOP"),
+        (
+            "start_application LOCAL a b",
+            "sstart_application --strategy=LOCAL a; sstart_application --strategy=LOCAL b",
+        ),
+        ("restart_application 1 a", "srestart_application --strategy=1 a"),
+        ("stop_application a b", "sstop_application a; sstop_application b"),
+        ("start_process CONFIG g:a", "sstart_process --strategy=CONFIG g:a"),
+        ("restart_process CONFIG g:a", "srestart_process --strategy=CONFIG g:a"),
+        ("stop_process g:a g:b", "sstop_process g:a; sstop_process g:b"),
+        ("start_args g:a -x 'y  z'", "sstart_args g:a -x 'y  z'"),
+        ("start_process_args 0 g:a --x y", "sstart_process --strategy=0 g:a --x y"),
+        (
+            "start_any_process 0 ^a b$",
+            "sstart_any_process --strategy=0 ^a; sstart_any_process --strategy=0 b$",
+        ),
+        ("restart_sequence", "srestart_sequence"),
+        ("loglevel debug", "schange_log_level debug"),
+        ("sreload", "srestart"),
+        ("sversion", "sversion"),
+    ],
+)
+def test_a_classic_alias_calls_and_prints_the_same_as_our_command(
+    line: str, equivalent: str
+) -> None:
+    ours = Server()
+    classic = Server()
+    for each in (ours, classic):
+        each.answers = {"get_all_addresses_info": [], "get_address_info": []}
+        each.answers |= {"get_application_info": [], "start_any_process": "g:chosen"}
+    printed = "".join(run(ours, each)[0] for each in equivalent.split("; "))
+    assert run(classic, line, factory=CLASSIC) == (printed, LSBInitExitStatuses.SUCCESS)
+    assert classic.calls == ours.calls != []
+    name = line.split()[0]
+    assert run(classic, f"help {name}", factory=CLASSIC)[0].splitlines()[-1].startswith(name)
+
+
+def test_a_classic_alias_for_all_processes_leaves_out_the_agent(server: Server) -> None:
+    server.answers["get_all_process_info"] = [
+        {"application_name": name, "process_name": name} for name in ("camera", "supvisors")
+    ]
+    assert run(server, "stop_process all", factory=CLASSIC)[0] == "camera:camera: stopped\n"
+
+
+@pytest.mark.parametrize("line", ["start_application", "start_any_process CONFIG", "loglevel"])
+def test_a_classic_alias_rejects_missing_arguments(server: Server, line: str) -> None:
+    printed, status = run(server, line, factory=CLASSIC)
+    assert "is missing" in printed
+    assert (status, server.calls) == (LSBInitExitStatuses.INVALID_ARGS, [])

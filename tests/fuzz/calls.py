@@ -61,6 +61,8 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "offset": (0, -1600, "4294967296"),
     "file": ("", "12@beta"),
     "role": ("admin",),
+    "pattern": ("", "shop:", "^tool", "(a+)+"),
+    "level": ("debug", 30),
     "user": ("alice",),
     "at_a_time": (1, 2),
     "seconds": (60,),

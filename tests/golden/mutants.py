@@ -911,6 +911,13 @@ MUTANTS = (
         "False",
     ),
     Mutant("reconcile", "stop_overdue", " and outcome.slot.stop_order == highest", ""),
+    Mutant(
+        "reconcile",
+        "stop_all_waits_for_other_application",
+        "and outcome.status.cause.kind not in waiting_kinds",
+        "",
+    ),
+    Mutant("reconcile", "start_all_waits_for_earlier_application", "CauseKind.START_ALL,", ""),
     Mutant("reconcile", "rolling_restart_two_at_a_time", "max(1, cause.at_a_time)", "1"),
     Mutant("reconcile", "rolling_restart_repeated", "in_progress += 1", "pass"),
     Mutant(

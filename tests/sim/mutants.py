@@ -30,7 +30,7 @@ from supvisors.core.outputs import (
     SendCall,
 )
 from supvisors.core.reconciler.model import Slot
-from supvisors.core.records import NO_CAUSE, RULES
+from supvisors.core.records import NO_CAUSE, RULES, CauseKind
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
 
@@ -80,6 +80,17 @@ def ignore_rules_start(slot: Slot) -> Slot:
     if slot.desired.start != RULES:
         return slot
     return replace(slot, desired=replace(slot.desired, start=NO_CAUSE))
+
+
+def ignore_application_sequence(slot: Slot) -> Slot:
+    """Treat `start --all` and `stop --all` as a separate command for each application."""
+    start = slot.desired.start
+    stop = slot.desired.stop
+    if start.kind is CauseKind.START_ALL:
+        start = replace(start, kind=CauseKind.START_APPLICATION)
+    if stop.kind is CauseKind.STOP_ALL:
+        stop = replace(stop, kind=CauseKind.STOP_APPLICATION)
+    return replace(slot, desired=replace(slot.desired, start=start, stop=stop))
 
 
 def hide_replica_hosts(slot: Slot) -> Slot:

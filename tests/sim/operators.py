@@ -53,6 +53,11 @@ AIMED: Final = 0.7
 TWICE: Final = 0.2
 #: The probability that an operator reloads the unchanged rules instead, which must do nothing.
 RELOAD: Final = 0.04
+#: From this seed on, operators also issue `start --all` and `stop --all`, with this probability.
+FIRST_ALL_SEED: Final = 3000
+FOR_ALL: Final = 0.12
+#: As the target of START_APPLICATION or STOP_APPLICATION, this stands for `--all`.
+ALL: Final = "*"
 #: A member asks its director for a lost response at this interval (`agent/relay/member.py`).
 RETRY_S: Final = 2.0
 
@@ -86,6 +91,7 @@ class Operators:
         self,
         *,
         rng: Random,
+        seed: int,
         scheduler: Scheduler,
         hosts: Mapping[str, Host],
         workload: Workload,
@@ -94,6 +100,7 @@ class Operators:
         may_end_cluster: bool,
     ) -> None:
         self._rng = rng
+        self._all_rng = Random(f"commands for all of {seed}") if seed >= FIRST_ALL_SEED else None
         self._scheduler = scheduler
         self._hosts = hosts
         self._workload = workload
@@ -109,6 +116,10 @@ class Operators:
             running: programs that the command is likely to stop or restart.
         """
         host = host or self._rng.choice(list(self._hosts))
+        if self._all_rng is not None and self._all_rng.random() < FOR_ALL:
+            action = self._all_rng.choice([Action.START_APPLICATION, Action.STOP_APPLICATION])
+            self.issue(host, action, ALL, waits=self._all_rng.random() < 0.6)
+            return
         if self._rng.random() < RELOAD:
             self.reload_rules(host)
             return
@@ -144,7 +155,7 @@ class Operators:
         """Issue a command at a host, unless its agent is unavailable.
 
         Args:
-            target: a namespec, `application:*`, an application or a host, as the action needs.
+            target: a namespec, `application:*`, an application, `ALL` or a host.
             strategy: for CONCILIATE.
         """
         group, _, name = target.partition(":")
@@ -153,11 +164,16 @@ class Operators:
             if name == "*"
             else [target]
         )
+        if target == ALL:
+            is_stop = action is Action.STOP_APPLICATION
+            rules = self._workload.application_rules
+            names = [name for name, rule in rules.items() if is_stop or rule.start_sequence > 0]
         command = Command(
             action=action,
             host=host,
             issued_s=self._scheduler.now_s,
             targets=tuple(filter(None, names)),
+            is_for_all=target == ALL,
             waits=waits and action not in (Action.CONCILIATE, Action.END_CLUSTER),
             at_a_time=at_a_time,
             strategy=strategy if action is Action.CONCILIATE else None,
@@ -229,6 +245,9 @@ class Operators:
         """Return the name and the parameters of the API method for a command."""
         strategy = str(self._rng.choice(_STRATEGIES))
         waits = command.waits
+        if command.is_for_all:
+            is_stop = command.action is Action.STOP_APPLICATION
+            return "stop_all_applications" if is_stop else "restart_sequence", waits
         methods: dict[Action, tuple[str, *tuple[object, ...]]] = {
             Action.START: ("start_process", strategy, target, "", waits),
             Action.START_HERE: ("start_args", target, "", waits),
@@ -279,6 +298,9 @@ class Operators:
         if call.command is not None:
             if call.command.action is Action.STOP_APPLICATION:
                 call.command.had_master = call.executor.view.master is not None
+                if not call.command.had_master:  # the stop then names the known processes
+                    known = {each.application_name for each in call.executor.view.processes}
+                    call.command.targets = tuple(filter(known.__contains__, call.command.targets))
             self._history.commands.append(call.command)
             self._history.commands.sort(key=lambda command: command.issued_s)
         call.executor.handle_input(deferred.make_input(request))

@@ -15,6 +15,7 @@ from supvisors.core import Core, PeerLimits
 from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Action, application_of
 from tests.sim.faults import NAMES, Fault, Plan
+from tests.sim.operators import ALL
 from tests.sim.workload import Program, Workload
 from tests.sim.world import World
 
@@ -26,6 +27,7 @@ class Scenario:
     Attributes:
         programs: how the programs behave that are not plain services.
         manual: the applications with start sequence 0.
+        sequences: the start sequences of the other applications, where they are not 1.
         commands: each with its time, its host and its target. They all wait for their result.
         absent: a host that stays down once the faults have ended.
     """
@@ -34,6 +36,7 @@ class Scenario:
     faults: tuple[Fault, ...] = ()
     programs: Mapping[str, Program] = field(default_factory=dict)
     manual: tuple[str, ...] = ()
+    sequences: Mapping[str, int] = field(default_factory=dict)
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     hosts: int = 3
     absent: str = ""
@@ -54,7 +57,10 @@ class Scenario:
                 for name in self.rules
             },
             process_rules=self.rules,
-            application_rules={a: ApplicationRule(int(a not in self.manual)) for a in applications},
+            application_rules={
+                a: ApplicationRule(self.sequences.get(a, int(a not in self.manual)))
+                for a in applications
+            },
         )
         world = World(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)
         for at_s, host, action, target in self.commands:
@@ -214,6 +220,30 @@ SCENARIOS: Final = {
         programs={"shop:web_1": _SLOW_TO_STOP},
         commands=((30.0, "gamma", Action.ROLLING_RESTART, "shop:*"),),
         faults=(Fault(34.0, "lose power", ("alpha",), 40.0),),
+    ),
+    "stop-all-survives-the-loss-of-the-master": Scenario(
+        rules={
+            "base:db": _service("beta"),
+            "mid:api": _service("beta"),
+            "top:web": _service("gamma"),
+        },
+        sequences={"mid": 2, "top": 3},
+        programs={"mid:api": _SLOW_TO_STOP, "top:web": _SLOW_TO_STOP},
+        commands=((30.0, "gamma", Action.STOP_APPLICATION, ALL),),
+        faults=(Fault(32.0, "lose power", ("alpha",), 40.0),),
+    ),
+    "start-all-survives-the-loss-of-the-master": Scenario(
+        rules={
+            "top:web": _service("beta"),
+            "work:migrate": replace(_pinned("gamma", "beta"), wait_exit=True),
+        },
+        sequences={"top": 2},
+        programs={"work:migrate": replace(_JOB, runtime_s=(20.0, 20.0))},
+        commands=(
+            (35.0, "beta", Action.STOP_APPLICATION, ALL),
+            (45.0, "gamma", Action.START_APPLICATION, ALL),
+        ),
+        faults=(Fault(48.0, "lose power", ("alpha",), 40.0),),
     ),
     "stop-and-drain-survive-a-power-cut-of-all-hosts": Scenario(
         rules={"shop:db": _service(*NAMES[:3]), "office:mail": _service(*NAMES[:3])},

@@ -18,7 +18,7 @@ from tests.sim import mutants
 from tests.sim.baseline import TEST_SEEDS
 from tests.sim.faults import Fault
 from tests.sim.runs import run_seed, run_world
-from tests.sim.scenarios import Scenario
+from tests.sim.scenarios import SCENARIOS, Scenario
 from tests.sim.workload import Program
 
 TOPOLOGIES: Final = ("mesh", "star", "nats")
@@ -145,6 +145,16 @@ SCRIPTED_MUTANTS: Final = {
             programs={"shop:web": Program(stop_time_s=(4.0, 4.0))},
             commands=((30.0, "alpha", Action.STOP_APPLICATION, "shop"),),
         ),
+    ),
+    "stops-all-applications-at-once": (
+        mutants.with_slots(mutants.ignore_application_sequence),
+        "order/stop",
+        SCENARIOS["stop-all-survives-the-loss-of-the-master"],
+    ),
+    "starts-all-applications-at-once": (
+        mutants.with_slots(mutants.ignore_application_sequence),
+        "order/start",
+        SCENARIOS["start-all-survives-the-loss-of-the-master"],
     ),
     "rolls-everything-at-once": (
         mutants.with_requests(lambda request: replace(request, at_a_time=99)),

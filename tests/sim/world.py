@@ -130,6 +130,7 @@ class World:
         delays_s = self._make_network()
         self.operators = Operators(
             rng=self._rng,
+            seed=seed,
             scheduler=self.scheduler,
             hosts=self.hosts,
             workload=self.workload,

@@ -17,7 +17,7 @@ ADMIN |= {"apply_rules", "get_backup", "restore_backup"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"promote", "demote", "replace_address"}
 ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}
-ADMIN.add("remove_addresses")
+ADMIN |= {"remove_addresses", "change_log_level"}
 VIEW = {"tail_process", "read_output", "get_hooks"}
 PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}
 ORDER = ["none", "watch", "view", "operate", "admin"]
@@ -40,6 +40,8 @@ def call(caller: Caller, method: str, path: str) -> Response:
     query = "?seconds=600" if path.endswith("happenings") else ""
     if "/plans/on-host/" in path:
         query = "?action=restart&address=alpha"
+    if path.endswith("/plans/start-any"):
+        query = "?pattern=radio"
     return caller.call(method.upper(), path + query, Accept="application/json")
 
 

@@ -483,7 +483,13 @@ class Agent:
             rules_checker=self._rules,
             preview_removal=self._core.preview_removal,
             backups=BackupFile(self._core.backups, settings.cluster_name),
+            set_log_level=self._set_log_level,
         )
+
+    def _set_log_level(self, level: str) -> None:
+        self._log.set_level("info")  # the change is logged at any old and new level
+        self._log.write("info", "log level changed", [("level", level)])
+        self._log.set_level(level)
 
     def _explain(self, namespec: str) -> ProcessExplanation | None:
         found = self._core.why(namespec)

@@ -136,6 +136,8 @@ _TEXT = Parameter("text", str, "The content of a rules file.")
 _RULES_FILE = Parameter("file", str, "The name of that file, for error messages.", "")
 _DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=False)
 _FORCE = Parameter("force", bool, "Accept a backup of another cluster.", default=False)
+_PATTERN = Parameter("pattern", str, "A regular expression to search for in each `group:name`.")
+_LEVEL = Parameter("level", str, "`critical`, `error`, `warn`, `info` or `debug`.")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter(
     "role", str, "The role of the browser session, which sets its permissions.", "operate"
@@ -254,6 +256,9 @@ _ROWS: Final = (
     CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
                 "Return the progress of the last update on a host.",
                 (_ADDRESS,), results.UpdateBody),
+    CommandSpec("change_log_level", _ADMIN, "POST /loglevel",
+                "Set the log level of the agent that receives the call, until it restarts.",
+                (_LEVEL,)),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
                 "Return the status of all applications.", (), list[results.ApplicationBody]),
@@ -269,6 +274,10 @@ _ROWS: Final = (
                 "Stop an application, following its stop sequence.", (_APPLICATION, _WAIT)),
     CommandSpec("restart_application", _OPERATE, "POST /applications/{name}/restart",
                 "Stop an application, then start it.", (_STRATEGY, _APPLICATION, _WAIT)),
+    CommandSpec("restart_sequence", _OPERATE, "POST /start-all",
+                "Start all applications that have a start sequence, in that sequence.", (_WAIT,)),
+    CommandSpec("stop_all_applications", _OPERATE, "POST /stop-all",
+                "Stop all managed applications, following their stop sequence.", (_WAIT,)),
     # --- processes
     CommandSpec("get_all_process_info", _WATCH, "GET /processes",
                 "Return the status of all processes.", (), list[results.ProcessBody]),
@@ -293,6 +302,9 @@ _ROWS: Final = (
     CommandSpec("start_process", _OPERATE, "POST /processes/{namespec}/start",
                 "Start processes on hosts that their rules allow, using the starting strategy.",
                 (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
+    CommandSpec("start_any_process", _OPERATE, "POST /start-any",
+                "Start the first matching process that is down and can start, and return its name.",
+                (_STRATEGY, _PATTERN, _ARGS, _WAIT), str),
     CommandSpec("start_args", _OPERATE, "POST /processes/{namespec}/start-here",
                 "Start processes on the host that receives the call.", (_PROCESSES, _ARGS, _WAIT)),
     CommandSpec("stop_process", _OPERATE, "POST /processes/{namespec}/stop",
@@ -325,6 +337,15 @@ _ROWS: Final = (
     CommandSpec("plan_stop", _WATCH, "GET /plans/stop/{name}",
                 "Preview the steps of a stop, without changing anything.",
                 (_EITHER,), results.DryRunBody),
+    CommandSpec("plan_start_all", _WATCH, "GET /plans/start-all",
+                "Preview the steps of starting all applications, without changing anything.",
+                (), results.DryRunBody),
+    CommandSpec("plan_stop_all", _WATCH, "GET /plans/stop-all",
+                "Preview the steps of stopping all applications, without changing anything.",
+                (), results.DryRunBody),
+    CommandSpec("plan_start_any", _WATCH, "GET /plans/start-any",
+                "Preview which matching process would start, without changing anything.",
+                (_PATTERN, _STRATEGY), results.DryRunBody),
     CommandSpec("plan_restart", _WATCH, "GET /plans/restart/{name}",
                 "Preview the steps of a restart, without changing anything.",
                 (_EITHER, _STRATEGY), results.DryRunBody),

@@ -276,6 +276,7 @@ def _check_request(request: Request) -> None:
     """Validate an operator's request."""
     check_range(request.at_a_time)
     check_names("a name in a request", *request.names, request.console or "none")
+    check_texts(request.pattern)
     expected_count = _NAME_COUNTS.get(request.action, 0)
     if len(request.names) != expected_count and not (expected_count < 0 and request.names):
         raise InvalidValueError(

@@ -18,6 +18,7 @@ from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_
 from supvisors.cli.remote.names import rejoin_colons
 from supvisors.cli.show.output import prepare
 from supvisors.client.errors import CommandError
+from supvisors.client.server_url import is_url
 
 __all__ = ["app", "load_command", "run"]
 
@@ -26,6 +27,8 @@ _DISK_FULL_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 #: Set by the shell that asks for completions.
 _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
 _CONF_HELP: Final = "Path of supervisord.conf."
+#: The key in the parser's `Context.meta` under which the value of `-s` is passed to the command.
+_URL_KEY: Final = "supvisors.serverurl"
 
 
 class _Group(TyperGroup):
@@ -38,6 +41,7 @@ class _Group(TyperGroup):
         stubs = {name: TyperCommand(name, help=row.help) for name, row in COMMANDS.items()}
         stubs |= {alias: TyperCommand(alias, hidden=True) for alias in ALIASES}
         super().__init__(**{**arguments, "commands": stubs})
+        self.params.append(_url_option(is_hidden=False))
 
     def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
         name, _, rest = super().resolve_command(ctx, [ALIASES.get(args[0], args[0]), *args[1:]])
@@ -63,7 +67,49 @@ def load_command(name: str) -> Any:
         command.command()(function)
     parser = typer.main.get_command(command)
     _accept_conf_before_subcommands(parser)
+    _accept_url(parser)
     return parser
+
+
+def _url_option(*, is_hidden: bool) -> TyperOption:
+    return TyperOption(
+        param_decls=["-s", "--serverurl"],
+        metavar="URL",
+        help="Instead of -c: the supervisord to connect to, as http://HOST:PORT or unix:///PATH. "
+        "The credentials are read from SUPVISORS_USERNAME and SUPVISORS_PASSWORD.",
+        hidden=is_hidden,
+        is_eager=True,
+        expose_value=False,
+        callback=_store_url,
+    )
+
+
+def _store_url(ctx: Any, _option: Any, url: str | None) -> None:
+    if url is None:
+        return
+    if not is_url(url):
+        raise typer.BadParameter(f"{url!r} is neither http://HOST:PORT nor unix:///PATH")
+    ctx.meta[_URL_KEY] = url
+
+
+def _accept_url(command: Any) -> None:
+    """Accept `-s URL` wherever `-c` is accepted, and pass the URL to the command in its place.
+
+    Only the main help lists the option, because commands that need the file itself reject a URL.
+    """
+    for parameter in [each for each in command.params if "--conf" in each.opts]:
+        command.params.append(_url_option(is_hidden=True))
+        if parameter.expose_value:
+            parameter.callback = _conf_or_url
+    for subcommand in command.commands.values() if isinstance(command, TyperGroup) else ():
+        _accept_url(subcommand)
+
+
+def _conf_or_url(ctx: Any, _option: Any, conf: str | None) -> str | None:
+    url: str | None = ctx.meta.get(_URL_KEY)
+    if url is not None and conf is not None:
+        raise typer.BadParameter("-s cannot be combined with -c")
+    return url or conf
 
 
 def _accept_conf_before_subcommands(command: Any) -> None:

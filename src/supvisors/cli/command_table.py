@@ -76,6 +76,7 @@ GROUPS: Final = {
         "conciliate": CommandRow(
             "commands.conflicts", "Resolve conflicts by stopping duplicate copies of programs."
         ),
+        "loglevel": CommandRow("commands.debug", "Change the log level of this host's agent."),
         "debug": CommandRow("commands.debug", "Collect information for a bug report."),
     },
     "Manage hosts": {

@@ -12,6 +12,7 @@ from typing import Any
 from supervisor.options import Options, ServerOptions, UnhosedConfigParser, expand
 
 from supvisors.client.errors import CommandError
+from supvisors.client.server_url import is_url
 
 
 def search_paths() -> list[str]:
@@ -35,6 +36,7 @@ def find(conf: str | None, places: Sequence[str] | None = None) -> str:
     Raises:
         CommandError: the file does not exist.
     """
+    reject_url(conf)
     if conf is not None and not Path(conf).is_file():
         raise CommandError(
             f"{conf} is not a file",
@@ -46,6 +48,15 @@ def find(conf: str | None, places: Sequence[str] | None = None) -> str:
         problem = f"no supervisord.conf was found; searched {', '.join(places)}"
         raise CommandError(problem, "give its path with -c CONF")
     return found
+
+
+def reject_url(conf: str | None) -> None:
+    """Raise `CommandError` if the URL of a supervisord was given where its file is needed."""
+    if conf is not None and is_url(conf):
+        raise CommandError(
+            "this command needs the file supervisord.conf, and cannot use a URL",
+            "run it on that host, with -c CONF instead of -s URL",
+        )
 
 
 def _first(places: Sequence[str]) -> str | None:

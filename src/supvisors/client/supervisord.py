@@ -14,6 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, Final
+from urllib.parse import urlsplit
 from xml.parsers.expat import ExpatError
 from xmlrpc.client import Fault, ProtocolError, ServerProxy
 
@@ -28,6 +29,7 @@ from supervisor.xmlrpc import (
 
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
+from supvisors.client.server_url import is_url
 from supvisors.shared.expansion import expand
 from supvisors.shared.plain_text import in_xml
 
@@ -49,7 +51,7 @@ class Server:
 
     Attributes:
         url: `unix:///path` or `http://host:port`.
-        file: the configuration file that the URL came from.
+        file: the configuration file that the URL came from, or '' if the user gave the URL.
         caller: the user name to record in the history, or ''. It is only sent over a Unix socket.
     """
 
@@ -58,6 +60,11 @@ class Server:
     password: str | None
     file: str
     caller: str = ""
+
+    @property
+    def url_origin(self) -> str:
+        """Where the user can correct the URL, for messages."""
+        return f"serverurl in {self.file}" if self.file else "the URL"
 
 
 class _UnixConnection(UnixStreamHTTPConnection):  # type: ignore[misc]
@@ -117,16 +124,46 @@ def find_server(conf: str | None) -> Server:
     """Return the URL and credentials of the supervisord of a configuration file.
 
     Args:
-        conf: the path of the file, or None to search where supervisorctl does.
+        conf: the path of the file, None to search where supervisorctl does, or a URL.
 
     Raises:
         CommandError: the file is missing or invalid, or does not specify a server.
     """
+    if conf is not None and is_url(conf):
+        return server_at(conf)
     file = conf_file.find(conf)
     parser = conf_file.parse(file) or conf_file.parse_without_validation(file)
     if parser is None:
         raise CommandError(f"{file} cannot be parsed", f"run 'supvisors check -c {file}'")
     return server_of(file, parser)
+
+
+def server_at(url: str) -> Server:
+    """Return the supervisord at a URL, with the credentials from the environment.
+
+    Raises:
+        CommandError: the URL is invalid, or contains credentials.
+    """
+    if url.startswith("unix://"):
+        url = f"unix://{normalize_path(url.removeprefix('unix://'))}"
+    elif "@" in url:
+        hint = "remove them, and set SUPVISORS_USERNAME and SUPVISORS_PASSWORD in the environment"
+        raise CommandError("the URL must not contain credentials", hint)
+    elif not _has_host_and_valid_port(url):
+        raise CommandError(f"{url!r} is not a valid URL", "write it as http://HOST:PORT")
+    username = os.environ.get("SUPVISORS_USERNAME")
+    password = os.environ.get("SUPVISORS_PASSWORD")
+    if username is None and password is None:
+        return Server(url, None, None, "")
+    return Server(url, username or "", password or "", "")
+
+
+def _has_host_and_valid_port(url: str) -> bool:
+    try:
+        parts = urlsplit(url)
+        return bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return False
 
 
 def call(
@@ -239,7 +276,7 @@ def _fault_error(fault: Fault, method: str, server: Server) -> CommandError:
         return CommandError(
             f"supervisord at {server.url} does not provide {method}, because the Supvisors "
             "plugin is not loaded or is an older version",
-            f"run 'supvisors check -c {server.file}', then restart supervisord",
+            f"run 'supvisors check -c {server.file or 'CONF'}', then restart supervisord",
         )
     # raised by Supervisor
     if fault.faultCode == Faults.SHUTDOWN_STATE and text == "SHUTDOWN_STATE":
@@ -250,6 +287,11 @@ def _fault_error(fault: Fault, method: str, server: Server) -> CommandError:
 
 
 def _http_error(error: ProtocolError, server: Server, transport: _Transport) -> CommandError:
+    if error.errcode == UNAUTHORIZED and not server.file:
+        return CommandError(
+            f"supervisord at {server.url} requires a valid username and password",
+            "set SUPVISORS_USERNAME and SUPVISORS_PASSWORD in the environment",
+        )
     if error.errcode == UNAUTHORIZED:
         return CommandError(
             f"supervisord at {server.url} rejected the username and password from {server.file}",
@@ -258,7 +300,7 @@ def _http_error(error: ProtocolError, server: Server, transport: _Transport) -> 
     problem = f"{server.url} responded with HTTP status {error.errcode} {error.errmsg}"
     if transport.reached_supervisord():
         return CommandError(f"supervisord at {problem}", "check its log")
-    hint = f"correct serverurl in {server.file}, or check the log of supervisord"
+    hint = f"correct {server.url_origin}, or check the log of supervisord"
     return CommandError(f"the server at {problem}", hint)
 
 
@@ -271,7 +313,7 @@ def _invalid_response_error(
             "restart supervisord if you have upgraded Supvisors; otherwise please report a bug",
         )
     problem = f"the server at {server.url} is not a supervisord ({error})"
-    return CommandError(problem, f"correct serverurl in {server.file}")
+    return CommandError(problem, f"correct {server.url_origin}")
 
 
 def unreachable(error: OSError, server: Server) -> CommandError:
@@ -282,6 +324,10 @@ def unreachable(error: OSError, server: Server) -> CommandError:
         return CommandError(f"cannot open {server.url} ({why})", hint)
     if isinstance(error, socket.gaierror):
         problem = f"the host name in {server.url} does not resolve ({why})"
-        return CommandError(problem, f"add it to DNS or /etc/hosts, or correct {server.file}")
+        return CommandError(
+            problem, f"add it to DNS or /etc/hosts, or correct {server.file or 'the URL'}"
+        )
     problem = f"cannot connect to supervisord at {server.url} ({why})"
+    if not server.file:
+        return CommandError(problem, "check the URL, and that supervisord is running there")
     return CommandError(problem, f"start it with 'supervisord -c {server.file}'")

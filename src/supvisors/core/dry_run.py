@@ -31,7 +31,14 @@ from supvisors.core.reconciler.requires import entries_of, resolve
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import CauseKind
 from supvisors.core.view import ClusterView
-from supvisors.model import FAILED_HEALTH, AddressState, ConciliationStrategy, HealthState, namespec
+from supvisors.model import (
+    FAILED_HEALTH,
+    AddressState,
+    ApplicationRule,
+    ConciliationStrategy,
+    HealthState,
+    namespec,
+)
 from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
@@ -46,6 +53,12 @@ _UNTHROTTLED: Final = -(2**62)
 _NEVER_SIMULATED: Final = frozenset(
     {Reason.CRASHED, Reason.START_FAILED, Reason.RESTART_LIMIT, Reason.NOT_READY}
 )
+_Order = Callable[[ApplicationRule], int]
+#: For the requests that concern all applications, the sort key that gives their sequence.
+_APPLICATION_ORDERS: Final[dict[str, _Order]] = {
+    "restart_sequence": lambda rule: rule.start_sequence,
+    "stop_all_applications": lambda rule: -rule.stop_rank,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +100,7 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
         simulation = _Simulation(cluster, applications)
         return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
     request = replace(request, by=_REQUEST_ID, console=request.console or view.local)
-    simulation = _Simulation(*snapshot(request))
+    simulation = _Simulation(*snapshot(request), _APPLICATION_ORDERS.get(request.action))
     if request.action == "stop_process":
         return _stop_at_once(view, request)
     if (
@@ -198,9 +211,18 @@ def _why_no_master(view: ClusterView, lost: str) -> str:
 
 
 class _Simulation:
-    """An in-memory model of a master and its hosts."""
+    """An in-memory model of a master and its hosts.
 
-    def __init__(self, cluster: Cluster, applications: Sequence[Application]) -> None:
+    Args:
+        order: for a request that concerns all applications, the sort key of their sequence.
+    """
+
+    def __init__(
+        self, cluster: Cluster, applications: Sequence[Application], order: _Order | None = None
+    ) -> None:
+        self._places = (
+            {each.record.name: order(each.rule) for each in applications} if order else {}
+        )
         self.hosts = {
             name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
         }
@@ -212,6 +234,8 @@ class _Simulation:
         self._outcomes: dict[str, Sequence[Outcome]] = {}
         #: The applications in progress, and whether a drain is moving them.
         self._busy: dict[str, bool] = {}
+        #: Those of them that are in progress for `start --all` or `stop --all`.
+        self._in_sequence: set[str] = set()
         self._was_running = self.running()
 
     def managed_slots(self) -> Iterator[Slot]:
@@ -251,6 +275,7 @@ class _Simulation:
         while names:
             resolved = resolve(self._cluster, list(self._applications.values()), reconcile)
             self._applications = {each.record.name: each for each in resolved}
+            names.sort(key=lambda name: self._places.get(name, 0))
             before = dict(self._applications), dict(self._busy)
             commands = [command for name in names for command in self._reconcile(name, step)]
             yield from commands
@@ -275,6 +300,9 @@ class _Simulation:
         earlier = application.earlier_application
         if earlier in self._outcomes and earlier not in self._busy:
             earlier = ""
+        if self._places:
+            ahead = (each for each in self._in_sequence if self._places[each] < self._places[name])
+            earlier = min(ahead, default=earlier)
         moving = next((each for each, moves in self._busy.items() if moves and each != name), "")
         application = replace(application, earlier_application=earlier, moving_application=moving)
         result = reconcile(self._cluster, application)
@@ -284,6 +312,9 @@ class _Simulation:
             self._busy[name] = not causes.isdisjoint(EVACUATIONS)
         else:
             self._busy.pop(name, None)
+        self._in_sequence.discard(name)
+        if CauseKind.START_ALL in causes or CauseKind.STOP_ALL in causes:
+            self._in_sequence.add(name)
         slots = tuple(map(self._execute, application.slots, result.outcomes))
         self._applications[name] = replace(
             self._applications[name], record=result.record, slots=slots

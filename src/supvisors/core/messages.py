@@ -453,6 +453,9 @@ RequestAction = Literal[
     "start_application",
     "stop_application",
     "restart_application",
+    "restart_sequence",
+    "stop_all_applications",
+    "start_any_process",
     "start_process",
     "restart_process",
     "stop_process",
@@ -515,6 +518,7 @@ class Request:
         rules: for `apply_rules`, the new rules without their timestamp.
         backup: for `restore`.
         console: the member at which the operator gave the command, if a director relays it.
+        pattern: for `start_any_process`, a regular expression for the namespec.
     """
 
     action: RequestAction
@@ -529,6 +533,7 @@ class Request:
     rules: RulesRecord | None = None
     backup: Backup | None = None
     console: str = ""
+    pattern: str = ""
 
     @property
     def is_large(self) -> bool:

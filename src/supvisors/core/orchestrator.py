@@ -54,6 +54,7 @@ from supvisors.model import (
     SupvisorsState,
 )
 
+_ORDERED_STOPS: Final = ("stop_application", "stop_all_applications")
 _STOP_TRIGGERS: Final = {
     "restart": StateTrigger.RESTART_ORDERED,
     "shutdown": StateTrigger.SHUTDOWN_ORDERED,
@@ -240,10 +241,13 @@ class Orchestrator:
         elif request.action == "conciliate":
             self._conciliate(ConciliationStrategy(request.strategy))
         else:
-            if request.action == "stop_application" and self._table.problem:
+            if request.action in _ORDERED_STOPS and self._table.problem:
                 # An ordered stop needs commits, but each host can stop its programs by itself.
-                members = self._shared.processes.members(request.names[0])
-                names = tuple(process.namespec for process in members)
+                groups = request.names or filter(
+                    self.slots.is_managed, self.reconciler.applications
+                )
+                members = self._shared.processes.members
+                names = tuple(process.namespec for group in groups for process in members(group))
                 request = replace(request, action="stop_process", names=names)
             records = self.translate(request)
             self.desired.write(records)
@@ -277,7 +281,7 @@ class Orchestrator:
             raise RequestRejectedError("SHUTDOWN_STATE", text)
         if self._coordinator.membership.is_nats_down:
             raise RequestRejectedError("FAILED", "no NATS server responds. Hint: try again")
-        if request.action == "stop_application":
+        if request.action in _ORDERED_STOPS:
             return
         if self._table.problem:
             raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")

@@ -26,6 +26,8 @@ class CauseKind(StrEnum):
     START_APPLICATION = "start_application"
     STOP_APPLICATION = "stop_application"
     RESTART_APPLICATION = "restart_application"
+    START_ALL = "restart_sequence"
+    STOP_ALL = "stop_all_applications"
     START = "start_process"
     STOP = "stop_process"
     RESTART = "restart_process"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.model import ConciliationStrategy, ExtraArgs
+from supvisors.patterns import HINT, PatternError
 
 NO_CONFLICT: Final = (
     "there is no conflict to resolve: no process runs on more hosts than its rule allows"
@@ -30,6 +31,11 @@ def unmet_requirement(namespec: str, entry: str, state: str) -> str:
         f"or stopped. Hint: run 'supvisors start {entry}' first, or 'supvisors why {entry}' to see "
         "why it is not ready"
     )
+
+
+def bad_pattern(pattern: str, error: PatternError) -> str:
+    """Return the error for a pattern in a command that is invalid or could be too slow."""
+    return f"the pattern '{pattern[:100]}' cannot be used: {error}. Hint: {HINT}"
 
 
 def not_in_conflict(named: str) -> str:

@@ -6,6 +6,7 @@ commands.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 from xmlrpc.client import Fault
 
@@ -22,7 +23,7 @@ from supvisors.supervisorctl.arguments import UsageError, read, usage
 from supvisors.supervisorctl.commands import COMMANDS, Command
 from supvisors.supervisorctl.rendering import Lines, tree
 
-__all__ = ["make_supvisors_controller_plugin"]
+__all__ = ["SupvisorsControllerPlugin", "make_supvisors_controller_plugin", "prepare"]
 
 
 class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # it has no types
@@ -30,7 +31,7 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
 
     def do_help(self, arg: str) -> None:
         """Print help for our commands, and leave other commands to their own plugins."""
-        if not arg or arg in COMMANDS:
+        if not arg or hasattr(self, f"help_{arg}"):
             super().do_help(arg)
 
     def _print(self, text: str) -> None:
@@ -69,7 +70,8 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
             self._print(line)
 
     def _lines(self, command: Command, subject: str, params: list[object], result: Any) -> Lines:
-        if command.done and result is True:
+        if command.done and (result is True or command.returns_subject):
+            subject = result if command.returns_subject else subject
             waits = dict(zip(command.params.split(), params, strict=True)).get("wait", True)
             done = command.done if waits else f"will be {command.done}"
             return [f"{subject}: {done}" if subject else done]
@@ -139,6 +141,12 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Supviso
         controller: Supervisor's `Controller`.
         options: the other options of `[ctlplugin:supvisors]`. Each is ignored with a warning.
     """
+    prepare(controller, options)
+    return SupvisorsControllerPlugin(controller)
+
+
+def prepare(controller: Any, options: Mapping[str, str]) -> None:
+    """Adapt Supervisor's own commands to the plugin, and warn about the plugin's options."""
     for plugin in controller.options.plugins:
         if isinstance(plugin, DefaultControllerPlugin):
             _explain_rejections(plugin)
@@ -147,4 +155,3 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Supviso
             f"supvisors: the unknown option '{name}' in [ctlplugin:supvisors] is ignored. "
             "Hint: remove it"
         )
-    return SupvisorsControllerPlugin(controller)

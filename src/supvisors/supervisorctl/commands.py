@@ -22,6 +22,7 @@ class Command:
         lines: formats the result. The default is `rendering.tree`.
         method_for_name: if the user gives names, this method is called for each instead.
         confirmation: the question that an interactive user must confirm.
+        returns_subject: the method returns the name to print with `done`, instead of True.
     """
 
     method: str
@@ -31,6 +32,7 @@ class Command:
     lines: Callable[[Any], Lines] | None = None
     method_for_name: str = ""
     confirmation: str = ""
+    returns_subject: bool = False
 
 
 COMMANDS = {
@@ -95,6 +97,11 @@ COMMANDS = {
     "swarnings": Command("get_warnings", "Show the current warnings."),
     "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
     "splan_stop": Command("plan_stop", "Show what a stop would do.", "name"),
+    "splan_start_all": Command("plan_start_all", "Show what starting all applications would do."),
+    "splan_stop_all": Command("plan_stop_all", "Show what stopping all applications would do."),
+    "splan_start_any": Command(
+        "plan_start_any", "Show which matching process would start.", "pattern strategy"
+    ),
     "splan_restart": Command("plan_restart", "Show what a restart would do.", "name strategy"),
     "splan_rolling_restart": Command(
         "plan_rolling_restart", "Show what a rolling restart would do.", "namespec at_a_time"
@@ -136,6 +143,9 @@ COMMANDS = {
     "supdate_progress": Command(
         "get_update", "Show the progress of the last update on a host.", "address"
     ),
+    "schange_log_level": Command(
+        "change_log_level", "Set the log level of this host's agent.", "level", "log level set"
+    ),
     "shooks": Command("get_hooks", "Show the notification hooks of this host."),
     "stest_hook": Command(
         "test_hook", "Send a test message through a notification hook.", "hook", "delivered"
@@ -152,6 +162,23 @@ COMMANDS = {
         "Stop and start an application.",
         "strategy application wait",
         "restarted",
+    ),
+    "srestart_sequence": Command(
+        "restart_sequence", "Start all applications that have a start sequence.", "wait", "started"
+    ),
+    "sstop_all_applications": Command(
+        "stop_all_applications",
+        "Stop all managed applications.",
+        "wait",
+        "stopped",
+        confirmation="Really stop all applications y/N? ",
+    ),
+    "sstart_any_process": Command(
+        "start_any_process",
+        "Start the first process that matches a regular expression, is down and can start.",
+        "strategy pattern arguments wait",
+        "started",
+        returns_subject=True,
     ),
     "sstart_process": Command(
         "start_process",

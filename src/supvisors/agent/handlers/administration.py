@@ -1,6 +1,8 @@
-"""Commands that administer programs and hosts: disable, drain, fence, and quorum recovery."""
+"""Commands that administer programs and hosts: disable, drain, fence, quorum and log level."""
 
 from __future__ import annotations
+
+from typing import Final
 
 from supvisors.agent.handlers import control, lookup
 from supvisors.agent.handlers.context import (
@@ -13,6 +15,16 @@ from supvisors.core import ClusterView
 from supvisors.core.inputs import MasterRequest, RecoverQuorum, SetAbsence, SetFence
 from supvisors.core.messages import Request
 from supvisors.model import AddressState
+
+#: Supervisor's log levels by name and by number, and the agent's level for each.
+_LOG_LEVELS: Final = {
+    **{name: name for name in ("critical", "error", "warn", "info", "debug")},
+    "50": "critical",
+    "40": "error",
+    "30": "warn",
+    "20": "info",
+    **dict.fromkeys(("trace", "blather", "10", "5", "3"), "debug"),
+}
 
 # --- programs ------------------------------------------------------------------------------
 
@@ -135,6 +147,17 @@ def recover_quorum(context: CommandContext) -> Immediate:
     raise CommandRejectedError(
         "FAILED", f"{view.local} cannot recover the quorum, because {cause}. Hint: {fix}"
     )
+
+
+def change_log_level(context: CommandContext, level: str | int) -> bool:
+    """Set the level of this agent's log, until the agent restarts."""
+    known = _LOG_LEVELS.get(str(level).lower())
+    if known is None:
+        names = ", ".join(dict.fromkeys(_LOG_LEVELS.values()))
+        text = f"unknown log level '{level}'. Hint: choose one of {names}"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
+    context.set_log_level(known)
+    return True
 
 
 def _done(_view: ClusterView) -> bool:

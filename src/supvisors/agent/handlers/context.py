@@ -120,6 +120,7 @@ class CommandContext:
         cluster: this agent's topology, role and NATS server; empty in a mesh.
         preview_removal: returns, for each given host, whether it can be removed safely.
         console: the member that has relayed the call, or '' for a local caller.
+        set_log_level: sets the level of this agent's log.
     """
 
     make_view: Callable[[], ClusterView]
@@ -137,6 +138,7 @@ class CommandContext:
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
     backups: BackupFiles | None = None
     console: str = ""
+    set_log_level: Callable[[str], None] = lambda _level: None
 
     @cached_property
     def view(self) -> ClusterView:

@@ -18,6 +18,7 @@ from supvisors.core import rejections
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, StartingStrategy
+from supvisors.patterns import PatternError, compile_pattern
 
 #: The programs that the plugin adds.
 AGENT: Final = "supvisors:supvisors"
@@ -50,6 +51,26 @@ def start_process(
 ) -> Deferred:
     """Start processes on the hosts that their rules and the strategy select."""
     return _start("start_process", context, strategy, _startable(context, named), extra_args, wait)
+
+
+def start_any_process(
+    context: CommandContext, strategy: str | int, pattern: str, extra_args: str, wait: bool
+) -> Deferred:
+    """Start the first matching process that is down and can start, and return its namespec.
+
+    The master chooses, so that two simultaneous calls start different processes.
+    """
+    chosen = _starting_strategy_name(strategy)
+    _check_args(context, (), extra_args)
+    try:
+        compile_pattern(pattern)
+    except PatternError as error:
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", rejections.bad_pattern(pattern, error)
+        ) from None
+    _check_start(context)
+    request = Request("start_any_process", strategy=chosen, argument=extra_args, pattern=pattern)
+    return Deferred(lambda request_id: MasterRequest(request_id, request, wait), str)
 
 
 def restart_process(
@@ -251,6 +272,23 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
         return _request("stop_process", wait, names=targets)
     lookup.check_master(context.view)
     return _request("stop_application", wait, names=(name,))
+
+
+def restart_sequence(context: CommandContext, wait: bool) -> Deferred:
+    """Start every application that has a start sequence, in that sequence."""
+    _check_start(context)
+    return _request("restart_sequence", wait)
+
+
+def stop_all_applications(context: CommandContext, wait: bool) -> Deferred:
+    """Stop every managed application, in the applications' stop sequence."""
+    if context.view.master is None:  # without a master, stop all at once and ignore stop_sequence
+        managed = [
+            s for s in context.view.processes if context.rules.is_managed(s.application_name)
+        ]
+        return _request("stop_process", wait, names=_names(managed))
+    lookup.check_master(context.view)
+    return _request("stop_all_applications", wait)
 
 
 # --- conflicts and the whole system --------------------------------------------------------

@@ -36,6 +36,21 @@ def plan_stop(context: CommandContext, name: str) -> Computation:
     return _dry_run(context, partial(command, context, name))
 
 
+def plan_start_all(context: CommandContext) -> Computation:
+    """Predict the effect of starting all applications that have a start sequence."""
+    return _dry_run(context, partial(control.restart_sequence, context))
+
+
+def plan_stop_all(context: CommandContext) -> Computation:
+    """Predict the effect of stopping all managed applications."""
+    return _dry_run(context, partial(control.stop_all_applications, context))
+
+
+def plan_start_any(context: CommandContext, pattern: str, strategy: str | int) -> Computation:
+    """Predict which of the matching processes would start, and where."""
+    return _dry_run(context, partial(control.start_any_process, context, strategy, pattern, ""))
+
+
 def plan_restart(context: CommandContext, name: str, strategy: str | int) -> Computation:
     """Predict the effect of restarting an application or processes."""
     if ":" in name:

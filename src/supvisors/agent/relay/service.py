@@ -51,6 +51,7 @@ OWN_COMMANDS: Final = frozenset(
         "get_api_version",
         "get_strategies",
         "start_args",
+        "change_log_level",
         "get_statistics_history",
         "get_hooks",
         "test_hook",

@@ -16,9 +16,12 @@ from supvisors.cli.remote.invoke import PLANS, STATUS, print_result, requested, 
 from supvisors.cli.remote.names import (
     AddressArgument,
     AddressOption,
+    AnyOption,
     JsonOption,
     NameArgument,
     NoWaitOption,
+    StartAllOption,
+    StopAllOption,
     as_namespec,
     is_process,
     namespec_of,
@@ -26,11 +29,14 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.remote.outcome import Facts, await_running, await_stopped
 from supvisors.cli.remote.own_agent import control_agent, is_own_agent
-from supvisors.cli.remote.targets import connected, expand, resolve
+from supvisors.cli.remote.targets import check_selection, connected, expand, is_application, resolve
+from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from supvisors.model import StartingStrategy
+from supvisors.shared.plain_text import printable
 
+LOCAL: Final = StartingStrategy.LOCAL.name
 _GET_RULES_METHOD: Final = "get_process_rules"
 _METHODS: Final = {
     "start": ("start_on_host", "start_process", "start_application"),
@@ -55,8 +61,9 @@ HereOption = Annotated[
     bool,
     typer.Option(
         "--here",
-        help="Start on this host, regardless of the rules and of copies on other hosts. This works "
-        "without a master.",
+        help="Start a process on this host, regardless of the rules and of copies on other hosts. "
+        "This works without a master. For an application and with --any, it means --strategy "
+        "LOCAL.",
     ),
 ]
 ArgsOption = Annotated[
@@ -71,7 +78,9 @@ ArgsOption = Annotated[
 
 
 def start(
-    name: NameArgument,
+    name: NameArgument = "",
+    is_all: StartAllOption = False,
+    pattern: AnyOption = None,
     strategy: StrategyOption = "",
     extra_args: ArgsOption = "",
     here: HereOption = False,
@@ -92,17 +101,83 @@ def start(
 
     With --address, the program starts on that host. The command fails if the host is drained or
     unsuitable, or if the program may run only once and already runs elsewhere.
+
+    With --all, the applications start in the order of their start_sequence, including those that
+    were stopped. Programs that are running are not restarted.
     """
+    check_selection(name, {"--all": is_all, "--any": pattern is not None})
+    check_placement(strategy, address, here=here, is_all=is_all, is_any=pattern is not None)
+    if is_all and extra_args:
+        raise typer.BadParameter("--all cannot be combined with --args")
+    if is_all:
+        _send_to_all(conf, "restart_sequence", "start", "started", no_wait, as_json)
+    elif pattern is not None:
+        _start_any(conf, [LOCAL if here else strategy, pattern, extra_args], no_wait, as_json)
+    elif is_own_agent(name) and address is None and not (strategy or extra_args):
+        control_agent("start", conf, wait=not no_wait, as_json=as_json)
+    else:
+        _start_named(
+            conf, name, strategy, extra_args, address, here=here, no_wait=no_wait, as_json=as_json
+        )
+
+
+def check_placement(
+    strategy: str, address: str | None, *, here: bool, is_all: bool, is_any: bool
+) -> None:
+    """Raise a usage error if the options of a start contradict each other about its host."""
+    if is_all and (here or strategy or address is not None):
+        raise typer.BadParameter("--all cannot be combined with --address, --here or --strategy")
+    if is_any and address is not None:
+        raise typer.BadParameter("--any cannot be combined with --address")
     if address is not None and (here or strategy):
         raise typer.BadParameter("--address cannot be combined with --here or --strategy")
     if here and strategy:
         raise typer.BadParameter("--here cannot be combined with --strategy")
-    if is_own_agent(name) and address is None and not (strategy or extra_args):
-        control_agent("start", conf, wait=not no_wait, as_json=as_json)
-        return
+
+
+def _send_to_all(
+    conf: str | None, method: str, action: str, participle: str, no_wait: bool, as_json: bool
+) -> None:
+    """Start or stop all applications, show the progress, and print the result."""
+    supervisord = server.find_server(conf)
+    send_command(supervisord, method, [], plan_filter=bool, wait=not no_wait, as_json=as_json)
+    text = f"all applications are {participle}"
+    print_result(
+        method, True, requested(f"{action} of all applications") if no_wait else text, as_json
+    )
+
+
+def _start_any(conf: str | None, params: Sequence[object], no_wait: bool, as_json: bool) -> None:
+    method = "start_any_process"
+    name = send_command(
+        server.find_server(conf),
+        method,
+        params,
+        plan_filter=lambda _plan: False,  # the process is not known before the response
+        wait=not no_wait,
+        as_json=as_json,
+    )
+    text = requested(f"start of {name}") if no_wait else f"{name} is started"
+    print_result(method, name, printable(text), as_json)
+
+
+def _start_named(
+    conf: str | None,
+    name: str,
+    strategy: str,
+    extra_args: str,
+    address: str | None,
+    *,
+    here: bool,
+    no_wait: bool,
+    as_json: bool,
+) -> None:
     with _connected(conf, name, address) as supervisord:
+        if here and not extra_args and is_application(supervisord, name):
+            strategy = LOCAL
+            here = False
         target = _resolve_target(
-            supervisord, name, "--here" if here else _process_option(address, extra_args)
+            supervisord, name, _process_option(address, extra_args) or ("--here" if here else "")
         )
         method, params = _select_method("start", target, strategy, extra_args, address)
         if here:
@@ -185,7 +260,9 @@ def _hosts_in_states(facts: Facts, *states: str) -> list[str]:
 
 
 def stop(
-    name: NameArgument,
+    name: NameArgument = "",
+    is_all: StopAllOption = False,
+    yes: YesOption = False,
     address: AddressOption = None,
     no_wait: NoWaitOption = False,
     as_json: JsonOption = False,
@@ -201,10 +278,22 @@ def stop(
     With --address, only the copy on that host stops, and the other copies keep running.
 
     The name 'supvisors' refers to the Supvisors agent, which is stopped on this host only.
+
+    With --all, the applications stop in the order of their stop_sequence, after a confirmation.
+    Programs without rules keep running.
     """
-    if is_own_agent(name) and address is None:
+    check_selection(name, {"--all": is_all})
+    if is_all:
+        _stop_all(conf, address, yes=yes, no_wait=no_wait, as_json=as_json)
+    elif is_own_agent(name) and address is None:
         control_agent("stop", conf, wait=not no_wait, as_json=as_json)
-        return
+    else:
+        _stop_named(conf, name, address, no_wait=no_wait, as_json=as_json)
+
+
+def _stop_named(
+    conf: str | None, name: str, address: str | None, *, no_wait: bool, as_json: bool
+) -> None:
     with _connected(conf, name, address) as supervisord:
         if address is None:
             target = resolve(supervisord, name, to_stop=True)
@@ -234,6 +323,16 @@ def stop(
             if address is not None and (state := _host_state(supervisord, address)) != "RUNNING":
                 text = f"{name} will stay stopped on {address} when that {state} host returns"
     print_result(method, True, text, as_json)
+
+
+def _stop_all(
+    conf: str | None, address: str | None, *, yes: bool, no_wait: bool, as_json: bool
+) -> None:
+    if address is not None:
+        raise typer.BadParameter("--all cannot be combined with --address")
+    if not yes:
+        ask_user("All applications in the rules will be stopped on all hosts, and stay stopped.")
+    _send_to_all(conf, "stop_all_applications", "stop", "stopped", no_wait, as_json)
 
 
 def _unknown_copies(facts: Facts) -> str:

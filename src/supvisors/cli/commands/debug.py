@@ -1,12 +1,16 @@
-"""`supvisors debug`: collects information for bug reports."""
+"""`supvisors debug` and `loglevel`: collect information for bug reports."""
 
 from __future__ import annotations
+
+from typing import Annotated
 
 import typer
 
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
+from supvisors.cli.remote.invoke import print_result
+from supvisors.cli.remote.names import JsonOption
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
 
@@ -27,3 +31,24 @@ def dump(conf: ConfOption = None) -> None:
     text = server.call(conf, "get_dump")
     with suppress_broken_pipe():
         print(text, end="")
+
+
+def loglevel(
+    level: Annotated[
+        str,
+        typer.Argument(
+            metavar="LEVEL",
+            show_default=False,
+            help="The lowest level to log: critical, error, warn, info or debug.",
+            autocompletion=lambda: ["critical", "error", "warn", "info", "debug"],
+        ),
+    ],
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Change the log level of this host's agent.
+
+    The level applies until the agent restarts. To keep it, set loglevel in [supvisors].
+    """
+    result = server.call(conf, "change_log_level", level)
+    print_result("change_log_level", result, f"the log level is {level.lower()}", as_json)

@@ -7,18 +7,22 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import DryRunBody
+from supvisors.cli.commands.control import LOCAL, check_placement
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
     AddressArgument,
     AddressOption,
+    AnyOption,
     JsonOption,
     KeepOption,
     NameArgument,
+    StartAllOption,
+    StopAllOption,
     as_namespec,
 )
-from supvisors.cli.remote.targets import connected, resolve
+from supvisors.cli.remote.targets import check_selection, connected, is_application, resolve
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
@@ -39,7 +43,12 @@ def _what_if(ctx: typer.Context) -> None:
 
 @what_if.command()
 def start(
-    name: NameArgument,
+    name: NameArgument = "",
+    is_all: StartAllOption = False,
+    pattern: AnyOption = None,
+    here: Annotated[
+        bool, typer.Option("--here", help="For an application or --any: --strategy LOCAL.")
+    ] = False,
     strategy: Annotated[
         str, typer.Option(metavar="STRATEGY", show_default=False, help="See 'supvisors start'.")
     ] = "",
@@ -48,24 +57,39 @@ def start(
     conf: ConfOption = None,
 ) -> None:
     """Show where and in which order programs would start."""
-    if address is not None:
-        if strategy:
-            raise typer.BadParameter("--address cannot be combined with --strategy")
-        _show(_on_host(conf, name, "start", address, "ALREADY_STARTED"), as_json)
-        return
-    with connected(conf, programs=[name]) as supervisord:
-        target = resolve(supervisord, name)
-        _show(_dry_run(supervisord, "ALREADY_STARTED", "plan_start", target, strategy), as_json)
+    check_selection(name, {"--all": is_all, "--any": pattern is not None})
+    check_placement(strategy, address, here=here, is_all=is_all, is_any=pattern is not None)
+    strategy = LOCAL if here else strategy
+    if is_all:
+        found = server.call(conf, "plan_start_all")
+    elif pattern is not None:
+        found = server.call(conf, "plan_start_any", pattern, strategy)
+    elif address is not None:
+        found = _on_host(conf, name, "start", address, "ALREADY_STARTED")
+    else:
+        with connected(conf, programs=[name]) as supervisord:
+            if here and not is_application(supervisord, name):
+                raise typer.BadParameter(f"--here needs an application, and {name} is not one")
+            target = resolve(supervisord, name)
+            found = _dry_run(supervisord, "ALREADY_STARTED", "plan_start", target, strategy)
+    _show(found, as_json)
 
 
 @what_if.command()
 def stop(
-    name: NameArgument,
+    name: NameArgument = "",
+    is_all: StopAllOption = False,
     address: AddressOption = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Show in which order programs would stop."""
+    check_selection(name, {"--all": is_all})
+    if is_all:
+        if address is not None:
+            raise typer.BadParameter("--all cannot be combined with --address")
+        _show(server.call(conf, "plan_stop_all"), as_json)
+        return
     if address is not None:
         _show(_on_host(conf, name, "stop", address, "NOT_RUNNING"), as_json)
         return

@@ -82,6 +82,7 @@ class HostSetup:
     """
 
     def __init__(self, conf: str | None) -> None:
+        conf_file.reject_url(conf)
         default = SYSTEM_CONFS[0] if os.geteuid() == 0 else "supervisord.conf"
         self.file = os.path.abspath(conf or conf_file.find_default() or default)
         self.is_new = content_of(self.file) is None

@@ -234,6 +234,23 @@ KeepOption = Annotated[
         autocompletion=complete_address,
     ),
 ]
+AnyOption = Annotated[
+    str | None,
+    typer.Option(
+        "--any",
+        metavar="PATTERN",
+        show_default=False,
+        help="Instead of NAME: the first process whose 'group:name' matches this regular "
+        "expression, and that is down and can start.",
+    ),
+]
+StartAllOption = Annotated[
+    bool,
+    typer.Option("--all", help="Instead of NAME: all applications that have a start_sequence."),
+]
+StopAllOption = Annotated[
+    bool, typer.Option("--all", help="Instead of NAME: all applications in the rules.")
+]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 NoWaitOption = Annotated[
     bool, typer.Option("--no-wait", help="Exit as soon as the request is accepted.")

@@ -12,6 +12,7 @@ from typing import Any
 from supvisors.cli.errors import print_error
 from supvisors.client import conf_file, supervisord
 from supvisors.client.errors import CommandError
+from supvisors.client.server_url import is_url
 from supvisors.client.supervisord import ANSWER_TIMEOUT_S, Server, server_of
 
 
@@ -45,11 +46,13 @@ def find_server(conf: str | None) -> Server:
     """Return the URL and credentials of the supervisord of a configuration file.
 
     Args:
-        conf: the path of the file, or None to search where supervisorctl does.
+        conf: the path of the file, None to search where supervisorctl does, or a URL.
 
     Raises:
         CommandError: the file is missing or invalid, or does not specify a server.
     """
+    if conf is not None and is_url(conf):
+        return supervisord.server_at(conf)
     file = conf_file.find(conf)
     return server_of(file, conf_file.parse(file) or _parse_with_diagnosis(file))
 

@@ -23,6 +23,7 @@ def several(command: Callable[..., None]) -> Callable[..., int]:
 
     Args:
         command: a typer command whose first parameter is the name, as a positional argument.
+            If it has a default, the names are optional, and the command then runs once.
     """
     hints = typing.get_type_hints(command, include_extras=True)
     first, *others = (
@@ -30,12 +31,15 @@ def several(command: Callable[..., None]) -> Callable[..., int]:
         for parameter in inspect.signature(command).parameters.values()
     )
     argument = copy.copy(first.annotation.__metadata__[0])
-    argument.metavar = f"{argument.metavar}..."
+    is_optional = first.default is not inspect.Parameter.empty
+    argument.metavar = f"[{argument.metavar}]..." if is_optional else f"{argument.metavar}..."
     named = first.replace(annotation=Annotated[list[str], argument])
+    if is_optional:
+        named = named.replace(default=None)
 
     @wraps(command)
     def each(**options: Any) -> int:
-        names = options.pop(first.name)
+        names = options.pop(first.name) or [first.default]
         return for_each(names, lambda name: command(name, **options))
 
     each.__signature__ = inspect.Signature([named, *others])  # type: ignore[attr-defined]

@@ -7,8 +7,10 @@ order, starts and stops follow it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+
+import typer
 
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import as_namespec, check_names, is_process, namespec_of
@@ -30,6 +32,25 @@ def resolve(supervisord: Server, name: str, *, to_stop: bool = False) -> str:
     rules = server.call_rpc(supervisord, "get_process_rules", as_namespec(name))
     is_ordered = any(rule["managed"] and (to_stop or rule["start_sequence"] > 0) for rule in rules)
     return name if is_ordered else as_namespec(name)
+
+
+def check_selection(name: str, alternatives: Mapping[str, bool]) -> None:
+    """Raise a usage error unless there is either a name or exactly one option that replaces it.
+
+    Args:
+        alternatives: for each such option, whether it was given.
+    """
+    given = [each for each, is_given in {"NAME": bool(name), **alternatives}.items() if is_given]
+    if not given:
+        raise typer.BadParameter(f"NAME is missing; give it, or {' or '.join(alternatives)}")
+    if len(given) > 1:
+        raise typer.BadParameter(f"{given[1]} cannot be combined with {given[0]}")
+
+
+def is_application(supervisord: Server, name: str) -> bool:
+    """Return whether a name is an application with a start order, and not a plain program."""
+    is_ordered = not is_process(resolve(supervisord, name))
+    return is_ordered and expand(supervisord, name) != [f"{name}:{name}"]
 
 
 def expand(supervisord: Server, name: str) -> list[str]:

@@ -191,6 +191,10 @@ class CommandMethods:
         """Return the progress of the last update on a host."""
         return cast(results.UpdateBody, await self._call("get_update", name))
 
+    async def change_log_level(self, level: str) -> None:
+        """Set the log level of the agent that receives the call, until it restarts."""
+        await self._call("change_log_level", level)
+
     async def get_all_applications_info(self) -> list[results.ApplicationBody]:
         """Return the status of all applications."""
         return cast(list[results.ApplicationBody], await self._call("get_all_applications_info"))
@@ -216,6 +220,14 @@ class CommandMethods:
     ) -> None:
         """Stop an application, then start it."""
         await self._call("restart_application", strategy, name, wait)
+
+    async def restart_sequence(self, *, wait: bool = True) -> None:
+        """Start all applications that have a start sequence, in that sequence."""
+        await self._call("restart_sequence", wait)
+
+    async def stop_all_applications(self, *, wait: bool = True) -> None:
+        """Stop all managed applications, following their stop sequence."""
+        await self._call("stop_all_applications", wait)
 
     async def get_all_process_info(self) -> list[results.ProcessBody]:
         """Return the status of all processes."""
@@ -264,6 +276,12 @@ class CommandMethods:
     ) -> None:
         """Start processes on hosts that their rules allow, using the starting strategy."""
         await self._call("start_process", strategy, namespec, args, wait)
+
+    async def start_any_process(
+        self, pattern: str, *, strategy: str = "", args: str = "", wait: bool = True
+    ) -> str:
+        """Start the first matching process that is down and can start, and return its name."""
+        return cast(str, await self._call("start_any_process", strategy, pattern, args, wait))
 
     async def start_args(self, namespec: str, *, args: str = "", wait: bool = True) -> None:
         """Start processes on the host that receives the call."""
@@ -324,6 +342,18 @@ class CommandMethods:
     async def plan_stop(self, name: str) -> results.DryRunBody:
         """Preview the steps of a stop, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_stop", name))
+
+    async def plan_start_all(self) -> results.DryRunBody:
+        """Preview the steps of starting all applications, without changing anything."""
+        return cast(results.DryRunBody, await self._call("plan_start_all"))
+
+    async def plan_stop_all(self) -> results.DryRunBody:
+        """Preview the steps of stopping all applications, without changing anything."""
+        return cast(results.DryRunBody, await self._call("plan_stop_all"))
+
+    async def plan_start_any(self, pattern: str, *, strategy: str = "") -> results.DryRunBody:
+        """Preview which matching process would start, without changing anything."""
+        return cast(results.DryRunBody, await self._call("plan_start_any", pattern, strategy))
 
     async def plan_restart(self, name: str, *, strategy: str = "") -> results.DryRunBody:
         """Preview the steps of a restart, without changing anything."""

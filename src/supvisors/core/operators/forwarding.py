@@ -187,11 +187,14 @@ class RequestForwarder:
     def _accepted(
         self, input_: MasterRequest, request: Request, applications: list[str], response: CallResult
     ) -> None:
-        timestamp = int(response.result) if response.result.isdecimal() else 0
+        number, _, chosen = response.result.partition(" ")
+        timestamp = int(number) if number.isdecimal() else 0
+        if request.action == "start_any_process":
+            request = replace(request, action="start_process", names=(chosen,))
         if request.action == "restart_process" and request.address and response.result == "0":
             self._restart_duplicates(input_, request)
         elif response.fault or not input_.wait or not timestamp:
-            self._respond(input_.request, replace(response, result=""))
+            self._respond(input_.request, replace(response, result=chosen))
         elif request.rules is not None:
             rules = replace(request.rules, timestamp=timestamp)
             deadline_s = self._clock.now + CONFIRM_RULES_S
@@ -199,7 +202,7 @@ class RequestForwarder:
                 _Unconfirmed(input_.request, rules, list(self._addresses), deadline_s)
             )
         else:
-            self._waiting.add(input_.request, request, timestamp, applications)
+            self._waiting.add(input_.request, request, timestamp, applications, result=chosen)
 
     def _restart_duplicates(self, input_: MasterRequest, request: Request) -> None:
         """Restart one host's copies directly, because a stored restart would replace all copies."""
@@ -321,10 +324,24 @@ class RequestForwarder:
             )
 
     def _execute_as_master(self, request: Request, done: _Done) -> None:
+        """Execute a request, and respond once its records are committed.
+
+        The result is the timestamp of the records. For `start_any_process`, a space and the
+        namespec of the chosen process follow.
+        """
         try:
-            self._await_commit(self._execute(request), done, is_large=request.is_large)
+            records = self._execute(request)
         except RequestRejectedError as error:
             done(CallResult("", error.fault, str(error)))
+            return
+
+        def committed(response: CallResult) -> None:
+            if request.action == "start_any_process" and not response.fault:
+                _, chosen, _ = records[0].key
+                response = replace(response, result=f"{response.result} {chosen}")
+            done(response)
+
+        self._await_commit(records, committed, is_large=request.is_large)
 
     def _await_commit(self, records: _Written, done: _Done, *, is_large: bool = False) -> None:
         # The response must arrive before the caller gives up.

@@ -30,7 +30,8 @@ NO_MASTER_LIMIT_S: Final = 60.0
 #: A response names at most this many slots.
 PROBLEMS_MAX: Final = 10
 
-_STOPS: Final = ("stop_process", "stop_application")
+_STOPS: Final = ("stop_process", "stop_application", "stop_all_applications")
+_OF_ALL_APPLICATIONS: Final = ("restart_sequence", "stop_all_applications")
 _RESTARTS: Final = ("restart_process", "rolling_restart", "restart_application")
 _MOVES: Final = ("move", "keep")
 _REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
@@ -45,6 +46,7 @@ class _Wait:
         applications: for a drain, those that had a run on the host.
         unsettled: the slots that had not settled when all were last checked.
         led_s: when this agent last had a master.
+        result: what the response returns after a success.
     """
 
     request_id: RequestId
@@ -53,6 +55,7 @@ class _Wait:
     applications: list[str]
     deadline_s: float
     led_s: float
+    result: str
     unsettled: list[Key] = field(default_factory=list)
 
 
@@ -84,7 +87,12 @@ class WaitingRequests:
         return sorted(filter(self._slots.is_managed, names))
 
     def add(
-        self, request_id: RequestId, request: Request, timestamp: int, applications: list[str]
+        self,
+        request_id: RequestId,
+        request: Request,
+        timestamp: int,
+        applications: list[str],
+        result: str = "",
     ) -> None:
         """Register an accepted request, to respond when its programs have started or stopped.
 
@@ -93,7 +101,9 @@ class WaitingRequests:
             applications: for a drain, the applications that were running on the host.
         """
         now = self._clock.now
-        self._waits.append(_Wait(request_id, request, timestamp, applications, now + LIMIT_S, now))
+        self._waits.append(
+            _Wait(request_id, request, timestamp, applications, now + LIMIT_S, now, result)
+        )
 
     def respond(self) -> None:
         """Respond to the requests that have finished or timed out. Called at every tick or more."""
@@ -137,7 +147,7 @@ class WaitingRequests:
             return None
         problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
         if not problems:
-            return CompleteRequest(wait.request_id)
+            return CompleteRequest(wait.request_id, result=wait.result)
         if wait.request.action not in _STOPS and not self._has_masters_view():
             return None
         if len(problems) > PROBLEMS_MAX:
@@ -154,6 +164,8 @@ class WaitingRequests:
                 for outcome in self._reconciler.of_application(name):
                     if _is_caused_by(wait, outcome) or _runs_on(outcome, request.names[0]):
                         yield outcome
+        elif request.action in _OF_ALL_APPLICATIONS:
+            yield from self._of_all_applications(is_stop=request.action in _STOPS)
         elif request.action in ("start_application", "restart_application", "stop_application"):
             for outcome in self._reconciler.of_application(request.names[0]):
                 is_sequenced = outcome.slot.rule.start_sequence > 0
@@ -168,6 +180,13 @@ class WaitingRequests:
         else:
             for name in request.names:
                 yield from self._of_program(wait, name)
+
+    def _of_all_applications(self, *, is_stop: bool) -> Iterator[Outcome]:
+        for name in filter(self._slots.is_managed, self._reconciler.applications):
+            sequence = self._slots.application_rule(name).start_sequence
+            for outcome in self._reconciler.of_application(name):
+                if is_stop or (sequence > 0 and outcome.slot.rule.start_sequence > 0):
+                    yield outcome
 
     def _of_program(self, wait: _Wait, name: str) -> Iterator[Outcome]:
         is_managed = self._slots.is_managed(application_of(name))
@@ -188,6 +207,10 @@ class WaitingRequests:
             return self._desired.get("", wait.request.names[0]).timestamp >= wait.timestamp
         if wait.request.action == "stop_process":
             return True  # this agent has written it too
+        if wait.request.action in _OF_ALL_APPLICATIONS:
+            # The records arrive one by one from the master, but together in the table.
+            later = (each for each in self._desired if each.timestamp >= wait.timestamp)
+            return any(map(self._desired.is_stored, later))
         return any(outcome.slot.desired.timestamp >= wait.timestamp for outcome in outcomes)
 
     def _has_settled(self, wait: _Wait, outcome: Outcome) -> bool:
@@ -347,7 +370,11 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
             was_stopped = slot.run is not None and slot.run.stop_requested is not None
             return not wait.request.address and not (action in _RESTARTS and was_stopped)
         case State.DISABLED:
-            return not slot.rule.required or action not in ("start_application", *_RESTARTS)
+            return not slot.rule.required or action not in (
+                "start_application",
+                "restart_sequence",
+                *_RESTARTS,
+            )
         case State.STOPPED if status.reason is Reason.NOT_REQUESTED:
             return slot.run is not None and slot.run.has_started
         case State.STOPPED | State.STOPPED_BY_OPERATOR:

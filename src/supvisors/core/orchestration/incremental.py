@@ -39,7 +39,7 @@ from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
 from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.reconciler.rounds import EVACUATIONS
-from supvisors.core.records import Assignment, Cause, DesiredState, Key, RunRecord
+from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.model import ConciliationStrategy
@@ -98,7 +98,8 @@ class Reconciler:
         self._slots = slots
         self._groups: defaultdict[str, _Group] = defaultdict(_Group)
         self._programs: dict[str, dict[str, Outcome]] = {}
-        self._queue: list[tuple[int, str]] = []
+        self._queue: list[tuple[_Activity, str]] = []
+        self._is_queue_sorted = True
         self._deadlines: list[tuple[float, Key]] = []
         self._busy: dict[_Activity, dict[str, None]] = {}
         #: By host: the slots whose runs are there, and those of them that are pending.
@@ -242,6 +243,7 @@ class Reconciler:
 
     def mark_application(self, name: str) -> None:
         """Mark all programs of an application for re-evaluation."""
+        self._is_queue_sorted = False  # a command can change the application's place in the queue
         for outcome in list(self.of_application(name)):
             self.mark(outcome.slot.key)
 
@@ -293,9 +295,14 @@ class Reconciler:
         group = self._groups[name]
         if not group.is_queued:
             group.is_queued = True
-            rule = self._slots.application_rule(name)
-            order = rule.start_sequence if self._slots.ending is None else -rule.stop_rank
-            heapq.heappush(self._queue, (order, name))
+            heapq.heappush(self._queue, (self._queue_order(name), name))
+
+    def _queue_order(self, name: str) -> _Activity:
+        """Return a sort key that puts an application after those that it may have to wait for."""
+        rule = self._slots.application_rule(name)
+        if self._slots.stops_in_sequence(name):
+            return _STOPPING, -rule.stop_rank
+        return _STARTING, rule.start_sequence
 
     # --- evaluation ------------------------------------------------------------------------
 
@@ -309,6 +316,9 @@ class Reconciler:
             self.mark(heapq.heappop(self._deadlines)[1])
         if self.requirements.index.applications:
             self._update_requirements()
+        if not self._is_queue_sorted:
+            self._queue = sorted((self._queue_order(name), name) for _, name in self._queue)
+            self._is_queue_sorted = True
         budget = SLOTS_PER_ITERATION
         while (self._queue or self._release_throttled()) and budget > 0:
             _, name = heapq.heappop(self._queue)
@@ -589,7 +599,7 @@ class Reconciler:
         rule = application.rule
         if status.state not in IN_PROGRESS:
             return None
-        if self._slots.ending is not None:
+        if self._slots.ending is not None or status.cause.kind is CauseKind.STOP_ALL:
             return _STOPPING, rule.stop_rank
         if status.cause.kind in AUTOMATIC_STARTS and rule.start_sequence > 0:
             return _STARTING, rule.start_sequence
@@ -597,10 +607,11 @@ class Reconciler:
 
     def _earlier_application(self, name: str) -> str:
         rule = self._slots.application_rule(name)
+        stops = bool(self._busy) and self._slots.stops_in_sequence(name)
         for (activity, order), names in self._busy.items():
-            if activity == _STOPPING and order > rule.stop_rank:
+            if activity == _STOPPING and order > rule.stop_rank and stops:
                 return next(reversed(names))
-            if activity == _STARTING and order < rule.start_sequence and not self._slots.ending:
+            if activity == _STARTING and order < rule.start_sequence and not stops:
                 return next(reversed(names))
         return ""
 

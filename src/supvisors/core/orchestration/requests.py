@@ -13,7 +13,7 @@ from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler import homes
-from supvisors.core.reconciler.model import Application, Outcome, Reason, Slot, State
+from supvisors.core.reconciler.model import IN_PROGRESS, Application, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.observe import is_moved_away
 from supvisors.core.reconciler.placement import (
     LOADING_MAX,
@@ -29,6 +29,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState, StartingStrategy
+from supvisors.patterns import PatternError, compile_pattern
 from supvisors.runs import Phase
 
 #: The requests that any director carries out by itself, even without a master.
@@ -39,6 +40,8 @@ MASTERLESS: Final = frozenset({"stop_process", "enable", "disable", "undrain"})
 _PLACING: Final = frozenset(
     {CauseKind.START, CauseKind.RESTART, CauseKind.RESTART_APPLICATION, CauseKind.MOVE}
 )
+#: The groups of the agent and the HTTP server, which no pattern matches.
+_OWN_GROUPS: Final = ("supvisors", "supvisors_http")
 
 _Records = Iterator[DesiredState]
 
@@ -90,6 +93,8 @@ class Requests:
             "start_application": self._start_application,
             "stop_application": self._stop_application,
             "restart_application": self._restart_application,
+            "restart_sequence": self._start_all,
+            "stop_all_applications": self._stop_all,
             "start_process": self._start,
             "stop_process": self._stop,
             "restart_process": self._restart,
@@ -110,6 +115,8 @@ class Requests:
         Raises:
             RequestRejectedError: the request cannot be carried out, or there is nothing to do.
         """
+        if request.action == "start_any_process":
+            return self._start_any(request, timestamp)
         cause = cause_of(request, timestamp)
         if cause.address and self._addresses.get(cause.address) is None:
             text = (
@@ -133,10 +140,9 @@ class Requests:
     def _start_application(self, request: Request, cause: Cause) -> _Records:
         (name,) = request.names
         outcomes = self._sequenced(name)
-        is_in_service = any(_is_active(outcome.slot) for outcome in outcomes)
-        if is_in_service and all(map(_needs_no_start, outcomes)):
+        if _is_running(outcomes):
             raise RequestRejectedError("ALREADY_STARTED", f"{name} is already running")
-        if not is_in_service:
+        if not any(_is_active(outcome.slot) for outcome in outcomes):
             yield from _repeat_init_jobs([outcome.slot for outcome in outcomes], cause)
         yield from _forget_arguments(outcomes, cause)
         yield DesiredState(name, start=cause)
@@ -157,6 +163,35 @@ class Requests:
             yield from self._keep_stopped_replicas(process, cause)
         yield from _forget_arguments(self._sequenced(name), cause)
         yield DesiredState(name, start=cause, restart=cause)
+
+    def _start_all(self, request: Request, cause: Cause) -> _Records:
+        """Start the sequenced applications. Unlike `start`, accept one with nothing to start.
+
+        The records are in sequence, so that a peer that has received only some of them also keeps
+        the order if it becomes the master.
+        """
+        rules = {name: self._slots.application_rule(name) for name in self._managed_applications()}
+        for name in sorted(rules, key=lambda each: rules[each].start_sequence):
+            if rules[name].start_sequence <= 0:
+                continue
+            outcomes = self._reconciler.of_application(name)
+            sequenced = [each for each in outcomes if each.slot.rule.start_sequence > 0]
+            is_enabled = not all(each.slot.desired.is_disabled for each in sequenced)
+            if is_enabled and not _is_running(sequenced):
+                yield from self._start_application(replace(request, names=(name,)), cause)
+            else:
+                yield DesiredState(name, start=cause)
+
+    def _stop_all(self, request: Request, cause: Cause) -> _Records:
+        """Stop the managed applications. The records are in sequence, as in `_start_all`."""
+        rules = {name: self._slots.application_rule(name) for name in self._managed_applications()}
+        for name in sorted(rules, key=lambda each: -rules[each].stop_rank):
+            yield DesiredState(name, stop=cause)
+
+    def _managed_applications(self) -> list[str]:
+        """Return the managed applications, including those that no host has reported yet."""
+        names = {*self._reconciler.applications, *self._processes.rules.applications}
+        return sorted(filter(self._slots.is_managed, names))
 
     def _sequenced(self, name: str) -> list[Outcome]:
         """Return the current results for an application's programs that have a start sequence.
@@ -189,6 +224,43 @@ class Requests:
             yield from _repeat_init_jobs(slots, cause)
             yield self._arguments(process, request, cause)
             yield from self._in_scope(process, slots, cause, start=cause)
+
+    def _start_any(self, request: Request, timestamp: int) -> list[DesiredState]:
+        """Return the records that start the first matching process that is down and can start."""
+        problem = ""
+        for process in filter(self._is_down, self._matching(request.pattern)):
+            start = replace(request, action="start_process", names=(process.namespec,))
+            try:
+                return self.translate(start, timestamp)
+            except RequestRejectedError as error:
+                problem = problem or str(error)
+        cause = problem or "each one is running or starting. Hint: check 'supvisors status'"
+        text = f"no process that matches '{request.pattern}' can be started: {cause}"
+        raise RequestRejectedError("FAILED", text)
+
+    def _matching(self, text: str) -> list[Process]:
+        """Return the processes that a pattern matches, in namespec order; there is at least one."""
+        try:
+            pattern = compile_pattern(text)
+        except PatternError as error:
+            raise RequestRejectedError(
+                "BAD_ARGUMENTS", rejections.bad_pattern(text, error)
+            ) from None
+        processes = (each for each in self._processes if each.group not in _OWN_GROUPS)
+        found = [each for each in processes if pattern.matches(each.namespec)]
+        if not found:
+            problem = (
+                f"no process matches '{text}'. Hint: the pattern is a regular expression for "
+                "'group:name'; run 'supvisors status' to list the processes"
+            )
+            raise RequestRejectedError("FAILED", problem)
+        return sorted(found, key=lambda each: each.namespec)
+
+    def _is_down(self, process: Process) -> bool:
+        """Return whether a process is neither alive on any host nor about to start."""
+        outcomes = self._reconciler.of_program(process.namespec).values()
+        is_due = any(each.slot.live_runs or each.status.state in IN_PROGRESS for each in outcomes)
+        return not process.alive and not is_due
 
     def _restart(self, request: Request, cause: Cause) -> _Records:
         processes = self._enabled(request)
@@ -574,6 +646,11 @@ def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
 
 def _is_active(slot: Slot) -> bool:
     return slot.run is not None and slot.run.is_active
+
+
+def _is_running(outcomes: Sequence[Outcome]) -> bool:
+    """Return whether an application with these sequenced programs has nothing left to start."""
+    return any(_is_active(each.slot) for each in outcomes) and all(map(_needs_no_start, outcomes))
 
 
 def _needs_no_start(outcome: Outcome) -> bool:

@@ -11,6 +11,7 @@ from supvisors.core.records import (
     ApplicationRecord,
     Assignment,
     Cause,
+    CauseKind,
     ClusterRecord,
     DesiredState,
     Key,
@@ -111,6 +112,12 @@ class Slots:
     def application_rule(self, application: str) -> ApplicationRule:
         """Return the rule of an application, or the default."""
         return self._processes.rule_of(application)
+
+    def stops_in_sequence(self, application: str) -> bool:
+        """Return whether an application must stop after those with a higher stop sequence."""
+        desired = self._desired.get(application)
+        is_stop_all = desired.stop.kind is CauseKind.STOP_ALL and desired.is_stopped
+        return is_stop_all or self.ending is not None
 
     def key_at(self, namespec: str, host: str) -> Key:
         """Return the table key for a program on a host: that of its replica or single instance."""

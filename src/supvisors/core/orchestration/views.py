@@ -31,6 +31,7 @@ from supvisors.model import AddressState, ProcessState
 
 _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,
+    CauseKind.STOP_ALL,
     CauseKind.FAILURE_STOPS_APPLICATION,
 }
 #: Only a master can act on these, or determine that no host fits.

@@ -201,8 +201,8 @@ class Application:
 
     Attributes:
         is_managed: the rules name it. Otherwise it has slots only for requested starts.
-        earlier_application: one whose automatic start must finish first; or, while the cluster
-            ends, one that must stop first. Otherwise ''.
+        earlier_application: one whose automatic start or `start --all` must finish first; or,
+            while the cluster ends or `stop --all` applies, one that must stop first. Otherwise ''.
         moving_application: another one that a drain is moving right now, otherwise ''.
     """
 

@@ -49,6 +49,7 @@ from supvisors.runs import ACTIVE_PHASES, Phase
 AUTOMATIC_STARTS: Final = frozenset(
     {
         CauseKind.RULES,
+        CauseKind.START_ALL,
         CauseKind.COLD_START,
         CauseKind.CLUSTER_END,
         CauseKind.UPDATE_RESTARTS_APPLICATION,
@@ -420,9 +421,12 @@ def _stop_in_order(
         return outcomes
     ranks = [each.slot.stop_order for each in outcomes if each.status.state is State.STOPPING]
     highest = max(ranks, default=None)
+    waiting_kinds = (CauseKind.STOP_ALL,) if application.earlier_application else ()
     return [
         _request_stop(cluster, outcome, outcome.slot.live_runs, outcome.status.cause)
-        if outcome.status.state is State.STOPPING and outcome.slot.stop_order == highest
+        if outcome.status.state is State.STOPPING
+        and outcome.slot.stop_order == highest
+        and outcome.status.cause.kind not in waiting_kinds
         else outcome
         for outcome in outcomes
     ]

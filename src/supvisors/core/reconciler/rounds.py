@@ -33,6 +33,7 @@ APPLICATION_STARTS: Final = frozenset(
     {
         CauseKind.RULES,
         CauseKind.START_APPLICATION,
+        CauseKind.START_ALL,
         CauseKind.RESTART_APPLICATION,
         CauseKind.CLUSTER_END,
         CauseKind.COLD_START,

@@ -352,6 +352,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         """
         return self._forward("get_update", (address_name,), required_role="admin")
 
+    def change_log_level(self, level: Any) -> Any:
+        """Set the log level of the agent that receives the call, until it restarts.
+
+        @param string level  `critical`, `error`, `warn`, `info` or `debug`.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._forward("change_log_level", (level,), required_role="admin")
+
     def get_all_applications_info(self) -> Any:
         """Return the status of all applications, sorted by name.
 
@@ -415,6 +423,22 @@ class SupvisorsRPCInterface(ForwardingNamespace):
             required_role="operate",
             wait=wait,
         )
+
+    def restart_sequence(self, wait: Any = True) -> Any:
+        """Start all applications that have a start sequence, in that sequence.
+
+        @param boolean wait  If true, wait until the start has succeeded or failed.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._forward("restart_sequence", (wait,), required_role="operate", wait=wait)
+
+    def stop_all_applications(self, wait: Any = True) -> Any:
+        """Stop all managed applications, following their stop sequence.
+
+        @param boolean wait  If true, wait until all applications have stopped.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._forward("stop_all_applications", (wait,), required_role="operate", wait=wait)
 
     def get_all_process_info(self) -> Any:
         """Return the status of all processes, sorted by name.
@@ -509,6 +533,24 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward(
             "start_process",
             (strategy, namespec, extra_args, wait),
+            required_role="operate",
+            wait=wait,
+        )
+
+    def start_any_process(
+        self, strategy: Any, pattern: Any, extra_args: Any = "", wait: Any = True
+    ) -> Any:
+        """Start the first matching process that is down and can start, and return its name.
+
+        @param string strategy  A starting strategy, by name or number; empty for the default.
+        @param string pattern  A regular expression to search for in each `group:name`.
+        @param string extra_args  Extra arguments, quoted as in a shell; empty for none.
+        @param boolean wait  If true, wait until the start has succeeded or failed.
+        @return string result  The namespec of the process that was started.
+        """
+        return self._forward(
+            "start_any_process",
+            (strategy, pattern, extra_args, wait),
             required_role="operate",
             wait=wait,
         )
@@ -668,6 +710,29 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._forward("plan_stop", (name,), required_role="watch")
+
+    def plan_start_all(self) -> Any:
+        """Preview the steps of starting all applications, without changing anything.
+
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
+        """
+        return self._forward("plan_start_all", (), required_role="watch")
+
+    def plan_stop_all(self) -> Any:
+        """Preview the steps of stopping all applications, without changing anything.
+
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
+        """
+        return self._forward("plan_stop_all", (), required_role="watch")
+
+    def plan_start_any(self, pattern: Any, strategy: Any = "") -> Any:
+        """Preview which matching process would start, without changing anything.
+
+        @param string pattern  A regular expression to search for in each `group:name`.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
+        """
+        return self._forward("plan_start_any", (pattern, strategy), required_role="watch")
 
     def plan_restart(self, name: Any, strategy: Any = "") -> Any:
         """Preview the steps of a restart, without changing anything.

@@ -1,0 +1,135 @@
+"""The requests that name no program: `start --all`, `stop --all` and `start --any`."""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.core.dry_run import try_request
+from supvisors.core.inputs import MasterRequest
+from supvisors.core.messages import Request, RequestAction
+from supvisors.core.outputs import CompleteRequest
+from supvisors.model import ApplicationRule, ProcessRule
+from tests.core.managed import ManagedCluster, S
+
+ON_BETA = ProcessRule(start_sequence=1, required=True, addresses=("beta",))
+
+
+def three_tiers() -> ManagedCluster:
+    """Return a running cluster whose sequences follow neither each other nor the names."""
+    cluster = ManagedCluster(
+        dict.fromkeys(("web:a", "db:a", "mail:a", "manual:a"), ON_BETA),
+        {
+            "web": ApplicationRule(start_sequence=1, stop_sequence=2),
+            "db": ApplicationRule(start_sequence=2, stop_sequence=1),
+            "mail": ApplicationRule(start_sequence=3, stop_sequence=3),
+            "manual": ApplicationRule(),
+        },
+        plain=("tool:plain",),
+    )
+    cluster.run_for(2)
+    return cluster
+
+
+def one_at_a_time(cluster: ManagedCluster, action: RequestAction) -> list[str]:
+    """Return the processes in the order of their commands, which a dry run must have predicted."""
+    predicted = try_request(cluster.core.view(), cluster.core.snapshot, Request(action)).commands
+    request = cluster.ask_master(action)
+    for step, command in enumerate(predicted, 1):
+        assert command.step == step
+        assert cluster.response(request) is None
+        assert cluster.pending() == [f"{command.action} {command.namespec} at beta"]
+        cluster.execute_first()
+    assert cluster.response(request) == CompleteRequest(request)
+    assert cluster.run_for(2) == []
+    return [command.namespec for command in predicted]
+
+
+def test_all_applications_stop_and_start_in_their_sequences() -> None:
+    cluster = three_tiers()
+    cluster.ask_master("start_application", "manual")
+    cluster.ask_master("start_process", "tool:plain")
+    cluster.execute_all()
+    stopped = one_at_a_time(cluster, "stop_all_applications")
+    assert stopped == ["mail:a", "web:a", "db:a", "manual:a"]
+    assert one_at_a_time(cluster, "restart_sequence") == ["web:a", "db:a", "mail:a"]
+    assert one_at_a_time(cluster, "restart_sequence") == []
+
+
+def test_start_all_continues_after_a_failed_application_and_reports_it() -> None:
+    cluster = three_tiers()
+    one_at_a_time(cluster, "stop_all_applications")
+    cluster.answers["web:a"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    request = cluster.ask_master("restart_sequence")
+    cluster.run_for(2)
+    response = cluster.response(request)
+    assert response is not None
+    assert response.fault == "ABNORMAL_TERMINATION"
+    assert response.text.startswith("web:a")
+    assert cluster.where("mail:a") == ("beta",)
+
+
+def test_the_stop_of_one_application_does_not_wait_for_stop_all() -> None:
+    cluster = three_tiers()
+    cluster.ask_master("stop_all_applications")
+    cluster.ask_master("stop_application", "db")
+    assert cluster.pending() == ["stop mail:a at beta", "stop db:a at beta"]
+
+
+def pool() -> ManagedCluster:
+    """Return a cluster in which only `pool:w3` and `pool:w4` are down and can start."""
+    rules = {f"pool:w{number}": ProcessRule(addresses=("beta",)) for number in (4, 3, 1)}
+    rules["pool:w0"] = ProcessRule(addresses=("beta",), start_sequence=1, expected_loading=10)
+    rules["pool:w2"] = ProcessRule(addresses=("beta",), expected_loading=100)
+    cluster = ManagedCluster(rules, plain=("supvisors_http:supvisors_http", "tool:plain"))
+    cluster.run_for(2)
+    cluster.set_intent("disabled", "pool:w1")
+    return cluster
+
+
+def start_any(cluster: ManagedCluster, number: int, pattern: str, *, wait: bool = True) -> None:
+    request = Request("start_any_process", pattern=pattern)
+    cluster.handle_input(MasterRequest(number, request, wait))
+
+
+@pytest.mark.parametrize(("wait", "pattern"), [(True, "ol:w"), (False, r"\d$")])
+def test_simultaneous_starts_of_any_process_choose_different_ones(wait: bool, pattern: str) -> None:
+    cluster = pool()
+    for number in (101, 102, 103):
+        start_any(cluster, number, pattern, wait=wait)
+    assert (cluster.response(101) is None) == wait
+    assert cluster.run_for(2) == ["start pool:w3 at beta", "start pool:w4 at beta"]
+    assert cluster.response(101) == CompleteRequest(101, result="pool:w3")
+    assert cluster.response(102) == CompleteRequest(102, result="pool:w4")
+    response = cluster.response(103)
+    assert response is not None
+    assert response.fault == "FAILED"
+
+
+def test_any_process_may_be_one_without_rules() -> None:
+    cluster = pool()
+    start_any(cluster, 101, "plain")
+    start_any(cluster, 102, "plain")
+    assert cluster.run_for(2) == ["start tool:plain at alpha"]
+    assert cluster.response(101) == CompleteRequest(101, result="tool:plain")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "fault", "text"),
+    [
+        ("supvisors", "FAILED", "no process matches"),
+        ("w0", "FAILED", "running"),
+        ("w1", "FAILED", "disabled"),
+        ("w2", "FAILED", "no host can run it"),
+        ("(w+)+", "BAD_ARGUMENTS", "too slow"),
+    ],
+)
+def test_the_start_of_any_process_explains_why_none_started(
+    pattern: str, fault: str, text: str
+) -> None:
+    cluster = pool()
+    start_any(cluster, 101, pattern)
+    response = cluster.response(101)
+    assert response is not None
+    assert response.fault == fault
+    assert text in response.text
+    assert cluster.run_for(2) == []
