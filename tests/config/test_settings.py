@@ -168,19 +168,19 @@ def test_whitespace_around_a_value_is_ignored() -> None:
         ),
         (
             {"loglevel": "warning"},
-            f"{FILE}:28: [supvisors] loglevel = 'warning': not one of the allowed values. Use one "
+            f"{FILE}:29: [supvisors] loglevel = 'warning': not one of the allowed values. Use one "
             "of critical, error, warn, info, debug, trace, blather, for example: loglevel = "
             "debug.",
         ),
         (
             {"logfile": "supvisors.log"},
-            f"{FILE}:25: [supvisors] logfile = 'supvisors.log': not an absolute path. Use an "
+            f"{FILE}:26: [supvisors] logfile = 'supvisors.log': not an absolute path. Use an "
             "absolute path (%(here)s is the directory of the configuration file), for example: "
             "logfile = %(here)s/supvisors.log.",
         ),
         (
             {"quorum": "2"},
-            f"{FILE}:19: [supvisors] quorum = '2': the quorum is larger than the number of hosts, "
+            f"{FILE}:20: [supvisors] quorum = '2': the quorum is larger than the number of hosts, "
             "which is 1. Use a number up to 1, for example: quorum = 1.",
         ),
         (
@@ -254,7 +254,7 @@ def test_several_addresses_keep_their_order_and_get_their_ports() -> None:
 def test_warns_when_several_hosts_have_no_state_directory() -> None:
     _, (warning,) = parse({"address_list": "alpha, beta"})
     assert str(warning) == (
-        f"{FILE}:22: [supvisors] state_dir: not set, and the agent cannot create a default "
+        f"{FILE}:23: [supvisors] state_dir: not set, and the agent cannot create a default "
         "directory next to the configuration file or in /var/lib/supvisors. Without a state "
         "directory, the agent forgets which hosts are fenced when it restarts. Set it to an "
         "absolute path, for example: state_dir = %(here)s/state."
@@ -320,7 +320,7 @@ def test_errors_do_not_hide_the_warnings() -> None:
 def test_an_externally_detected_problem_gets_the_hint_of_its_option() -> None:
     (line,) = errors_of({"user": "nobodyy"}, {"user": "Invalid user name nobodyy"})
     assert line == (
-        f"{FILE}:29: [supvisors] user = 'nobodyy': Invalid user name nobodyy. Use the name or UID "
+        f"{FILE}:30: [supvisors] user = 'nobodyy': Invalid user name nobodyy. Use the name or UID "
         "of a user on this host, for example: user = nobody."
     )
 

@@ -58,6 +58,15 @@ export function Sheet({ children }: { children: ComponentChildren }) {
   );
 }
 
+/** Formats the value of a rule element. A check is an object with its attributes. */
+function elementText(value: unknown): string {
+  const parts =
+    value instanceof Object && !Array.isArray(value)
+      ? Object.entries(value).map(([name, each]) => `${name}=${each}`)
+      : [value].flat();
+  return parts.join(", ") || "—";
+}
+
 /** Shows a rule, labelled with the element names of the rules file. */
 export function RuleText({ rule }: { rule: Rule | undefined }) {
   if (!rule?.managed)
@@ -71,8 +80,6 @@ export function RuleText({ rule }: { rule: Rule | undefined }) {
     ([key]) => key !== "managed" && !key.endsWith("_name"),
   );
   return (
-    <Pairs
-      of={Object.fromEntries(elements.map(([key, value]) => [key, [value].flat().join(", ")]))}
-    />
+    <Pairs of={Object.fromEntries(elements.map(([key, value]) => [key, elementText(value)]))} />
   );
 }

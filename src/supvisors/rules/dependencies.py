@@ -67,7 +67,9 @@ def _targets(rules: ClusterRules, own: ManagedApplication, entry: str) -> Iterat
         return
     sequenced = [each for each in application.programs if each.rule.start_sequence > 0]
     required = [each for each in sequenced if each.rule.required]
-    for program in required or sequenced or [None]:
+    if not sequenced:
+        yield _node(application, None)
+    for program in required or sequenced:
         yield _node(application, program)
 
 

@@ -208,7 +208,7 @@ class _Reader:
                 self._reject_duplicate(child.line, own, lines[key])
                 continue
             lines[key] = child.line
-            value = (
+            value: Any = (
                 self._value(row, child, own) if row else read_check(child, own, self.diagnostics)
             )
             if key == "addresses" and value is not None:
