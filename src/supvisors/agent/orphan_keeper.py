@@ -389,6 +389,14 @@ class OrphanKeeper:
             report=self._runs.take_change(name),
         )
         self._infos[namespec(group, process)] = ProcessInfo(
-            group, process, state, expected, pid, change.wall_ns, exit_facts, change.cause
+            group,
+            process,
+            state,
+            expected,
+            pid,
+            change.wall_ns,
+            exit_facts,
+            change.cause,
+            index=before.index,
         )
         self._handle_input(change)

@@ -43,6 +43,14 @@ class _LimitedRules:
     def applications(self) -> Iterable[str]:
         return self.stored.applications
 
+    @property
+    def patterns(self) -> Iterable[str]:
+        return self.stored.patterns
+
+    @property
+    def labels(self) -> Iterable[str]:
+        return self.stored.labels
+
     def is_managed(self, application: str) -> bool:
         return self.stored.is_managed(application)
 
