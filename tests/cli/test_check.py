@@ -311,13 +311,13 @@ def rules_findings(tmp_path: Path, rules: str) -> list[tuple[str, str]]:
 def test_rules_file_errors_are_reported_with_their_line_numbers(tmp_path: Path) -> None:
     rules = (
         '<application name="shop"><program name="web">\n<colour/>\n'
-        "<required>true</required><wait_exit>1</wait_exit></program></application>"
+        "<required>true</required><wait_exit>2</wait_exit></program></application>"
     )
     found = rules_findings(tmp_path, rules)
     assert [severity for severity, _ in found] == ["fault", "fault", "warning"]
     starts = [
         "rules.xml:3: application shop, program web, colour: this element is not allowed here.",
-        "rules.xml:4: application shop, program web, wait_exit = '1': not an allowed value",
+        "rules.xml:4: application shop, program web, wait_exit = '2': not an allowed value",
         "rules.xml:4: application shop, program web, required = 'true': this element is ignored",
     ]
     for (_, line), start in zip(found, starts, strict=True):
@@ -383,7 +383,7 @@ def test_json_output_describes_an_error_in_the_rules_file(tmp_path: Path) -> Non
         "line": 2,
         "option": "application",
         "value": "",
-        "problem": "the name attribute is missing",
+        "problem": "the name or pattern attribute is missing",
         "cure": 'Use this form: <application name="…">',
         "section": "",
     }

@@ -217,7 +217,7 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     try:
         foreign.start()
         flips = hosts.by_name["far"].rpc().supervisor
-        reported = reader.told
+        reported = reader.saved
         flips.startProcessGroup("flip", False)
         for _ in range(2):
             count = len(reported.ids) + 50

@@ -64,7 +64,7 @@ class KillScenario:
 
     def receive(self) -> None:
         """Wait until the client has received a random number of further events."""
-        reported = self.reader.told
+        reported = self.reader.saved
         count = len(reported.ids) + self.chance.randint(1, EVENTS_MAX)
         self.reader.wait(lambda: len(reported.ids) >= count, "the client receives events")
 
@@ -142,7 +142,7 @@ class KillScenario:
 
     def check_events(self) -> None:
         """Check that the client has exactly the events published since it first joined."""
-        reported = self.reader.told
+        reported = self.reader.saved
         published = self.published()
         assert reported.gaps == []
         assert reported.ids == published[published.index(reported.ids[0]) :]
@@ -175,7 +175,7 @@ def test_client_misses_no_event_when_processes_are_killed_during_bursts(
     scenario.host.stop_restarting_group("flip")
     scenario.host.wait_state("supvisors", "RUNNING")  # else that event is still to come
     scenario.check_state()
-    reported = scenario.reader.told
+    reported = scenario.reader.saved
     scenario.reader.wait(
         lambda: reported.ids[-1] == scenario.published()[-1], "it has the last one"
     )
