@@ -210,7 +210,7 @@ class Cluster:
         for program, rule in self.configuration.programs.items():
             application = self.configuration.applications[application_of(program)]
             runs = [run for run in self.history.runs if run.program == program]
-            allowed = _allowed_hosts(program, rule, self.configuration)
+            allowed = allowed_hosts(program, rule, self.configuration)
             for hosts in [allowed] if rule.single else [(host,) for host in allowed]:
                 yield Slot(
                     program=program,
@@ -306,9 +306,7 @@ def _applies(command: Command, slot: Slot) -> bool:
     return slot.program in command.targets
 
 
-def _allowed_hosts(
-    program: str, rule: ProcessRule, configuration: Configuration
-) -> tuple[str, ...]:
+def allowed_hosts(program: str, rule: ProcessRule, configuration: Configuration) -> tuple[str, ...]:
     """Follow docs/rules.md, without the code that the master uses for the same purpose."""
     listed: list[str] = []
     for entry in [each for each in rule.addresses if each not in ("#", "@")] or ["*"]:

@@ -69,6 +69,8 @@ class AllManaged:
     """Rules by which every program is started, once or on every host."""
 
     applications = ()
+    patterns = ("",)
+    labels = ()
 
     def __init__(self, single: bool) -> None:
         strategy = RunningFailureStrategy.RESTART_PROCESS

@@ -31,6 +31,7 @@ from supvisors.model import (
 )
 from supvisors.runs import Instruction
 from tests.checker.history import Ending, History
+from tests.checker.slots import allowed_hosts
 from tests.core import reference_model
 from tests.core.taps import Tap
 from tests.sim.formulas import by_formula
@@ -241,7 +242,11 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
     failing = {
         name: rule.required
         for name, rule in workload.process_rules.items()
-        if any(tap.address not in drained for tap in lacks(name, rule, taps))
+        if any(
+            tap.address not in drained
+            and tap.address in allowed_hosts(name, rule, history.configuration)
+            for tap in lacks(name, rule, taps)
+        )
     }
     for each in health:
         if each.state in FAILED_HEALTH:

@@ -42,6 +42,11 @@ def test_a_program_starts_as_soon_as_a_host_has_its_label() -> None:
     assert dict(it.why(WEB).places)["beta"] == "is not among the addresses in its rule"
 
 
+def test_warns_about_a_program_with_instances_each_for_which_no_host_is_selected() -> None:
+    it = ManagedCluster({"shop:probe_3": rule("@", single=False)})
+    assert any("shop:probe_3 runs nowhere" in each for each in it.core.view().warnings)
+
+
 def test_a_host_that_is_down_keeps_its_position_in_a_label() -> None:
     rules = {f"shop:web_{n}": replace(rule("#", "@gpu"), start_sequence=0) for n in (0, 1)}
     it = ManagedCluster(rules)

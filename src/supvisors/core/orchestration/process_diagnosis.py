@@ -14,6 +14,7 @@ from supvisors.core.cluster.diagnosis import format_duration
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.progress import is_missing_replica
 from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.rulebook import is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
@@ -94,6 +95,11 @@ class ProcessDiagnosis:
                 yield self._conflict_warning(process)
             elif process.present:
                 yield from self._running(cluster, process, outcomes, is_held=held is not None)
+            elif not outcomes and held is None and self._needs_replicas(process):
+                yield (
+                    f"{name} runs nowhere, because no host that its rule allows has the program. "
+                    f"Hint: see 'supvisors why {name}', and correct <addresses> in the rules"
+                )
             elif found := self._down(cluster, process, outcomes, held, process.group in failing):
                 yield f"{name} is {self._state(process)}: {found[0]}. Hint: {found[1]}"
         yield from (_still_running(why, copies) for why, copies in unstopped.items())
@@ -174,6 +180,11 @@ class ProcessDiagnosis:
                     f"{name} is not running on {where}, although its rule requires a copy there: "
                     f"{self._views.status(cluster, replica).text}. Hint: {fix}"
                 )
+
+    def _needs_replicas(self, process: Process) -> bool:
+        """Return whether the rules start a program automatically on each allowed host."""
+        is_started = is_automatic(self._processes.rules, process.group, process.name)
+        return is_started and not process.rule.single and self._views.is_current
 
     def _down(
         self,
