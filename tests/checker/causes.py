@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import Enum, auto
+from itertools import pairwise
 from typing import Final
 
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
@@ -315,6 +316,7 @@ class Causes:
         # These repeat init jobs, but they leave failed and lost CONTINUE programs down.
         after = frozenset({Ending.COMPLETED, Ending.STOPPED_BY_AGENT})
         events += [replace(event, after=after) for slot in members for event in self._moves(slot)]
+        events += [replace(event, after=after) for s in members for event in self._new_homes(s)]
         for event in events:
             at_s = idle_s(cluster, application, event.at_s, event.known_s)
             if at_s < NEVER:
@@ -333,6 +335,14 @@ class Causes:
             for drain in self._drains(slot, run, run.stopping_s):
                 at_s = max(drain.issued_s, run.start_s)
                 yield Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(run.end_s))
+
+    def _new_homes(self, slot: Slot) -> Iterator[Cause]:
+        """Yield an event for each time that a colocated init job is repeated in another home."""
+        cluster = self._cluster
+        for before, run in pairwise(slot.runs if slot.rule.wait_exit else ()):
+            is_new = cluster.place(slot, before.host) != cluster.place(slot, run.host)
+            if is_new and cluster.is_colocated(slot) and before.ending is Ending.COMPLETED:
+                yield Cause(Kind.ORDERED_FAILOVER, before.end_s, run.start_s)
 
     def _back_s(self, run: Run, at_s: float) -> float:
         boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
@@ -418,8 +428,13 @@ class Causes:
 
     def _drains(self, slot: Slot, run: Run, since_s: float) -> list[Write]:
         """Return the drains that may have moved a run, which takes a second allowed host."""
-        drains = self._cluster.drained[run.host].possibly_set(since_s, run.stopping_s)
-        return drains if set(slot.hosts) - {run.host} else []
+        cluster = self._cluster
+        hosts = {run.host}
+        if cluster.is_colocated(slot):  # the drain of any of its hosts moves the whole application
+            runs = (each for member in cluster.members(slot.application) for each in member.runs)
+            hosts.update(r.host for r in runs if r.start_s <= run.stopping_s and since_s <= r.end_s)
+        switches = (cluster.drained[host] for host in sorted(hosts) if set(slot.hosts) - {host})
+        return [drain for each in switches for drain in each.possibly_set(since_s, run.stopping_s)]
 
     def _other_stops(self, slot: Slot, run: Run) -> Iterator[Cause]:
         cluster = self._cluster

@@ -16,6 +16,7 @@ from tests.checker.ordering import (
     check_start_order,
     check_stop_order,
 )
+from tests.checker.placement import check_placement
 from tests.checker.report import Report
 from tests.checker.safety import check_causes, check_one_copy, check_stops_hold
 from tests.checker.slots import Cluster
@@ -37,6 +38,7 @@ def check(history: History, now_s: float) -> Report:
     check_stop_order(cluster, causes, report)
     check_application_order(cluster, causes, report)
     check_rolling_restarts(cluster, causes, report)
+    check_placement(cluster, causes, report)
     check_commands(cluster, report)
     check_convergence(cluster, causes, report)
     report.violations.sort(key=lambda violation: violation.at_s)

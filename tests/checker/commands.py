@@ -210,7 +210,7 @@ def _check_drains(cluster: Cluster, report: Report) -> None:
                 drain is not None
                 and not (cluster.is_manual(slot, run) and run.start_s > drain.issued_s)
                 and not slot.disabled.possibly_set(cluster.now_s)
-                and cluster.fitting_hosts(slot, cluster.now_s, slot.failed_hosts)
+                and cluster.can_leave(slot, cluster.now_s)
             ):
                 detail = f"{run} fits elsewhere, and was not moved after {drain}"
                 violation = cluster.overdue(Property.COMMANDS, "drain-unfinished", detail)

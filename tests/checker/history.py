@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
-from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule
+from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule, StartingStrategy
 
 NEVER: Final = math.inf
 
@@ -51,6 +51,8 @@ class Configuration:
         core: the directors of a mesh that vote; empty if all directors do.
         quorum: the option of that name; None for its default.
         programs: the rule of each managed program. All other programs are unmanaged.
+        nodes: the node of each host that shares one with others.
+        starting: the option `starting_strategy`.
         labels: the labels of each host that has some.
         indexes: `process_num` minus `numprocs_start`, for the programs whose name uses the former.
     """
@@ -63,6 +65,8 @@ class Configuration:
     quorum: int | None = None
     conciliation: ConciliationStrategy = ConciliationStrategy.USER
     deadlines: Deadlines = Deadlines()
+    nodes: Mapping[str, str] = field(default_factory=dict)
+    starting: StartingStrategy = StartingStrategy.CONFIG
     labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: Mapping[str, int] = field(default_factory=dict)
 
@@ -123,6 +127,7 @@ class Command:
         waits: a success means that the work is finished, not only that it was accepted.
         at_a_time: the limit of a rolling restart.
         strategy: the argument of CONCILIATE.
+        starting: the starting strategy that a start or restart names, if any.
         had_master: the agent that accepted it showed a master. Without one, the stop of an
             application does not follow the stop sequence (docs/applications.md).
     """
@@ -135,6 +140,7 @@ class Command:
     waits: bool = False
     at_a_time: int = 1
     strategy: ConciliationStrategy | None = None
+    starting: StartingStrategy | None = None
     had_master: bool = True
     result: Result = Result.PENDING
     answered_s: float = NEVER

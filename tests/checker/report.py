@@ -15,6 +15,7 @@ class Property(StrEnum):
     STOP_HOLDS = "stop-holds"
     JOB_ONCE = "job-once"
     ORDER = "order"
+    PLACEMENT = "placement"
     COMMANDS = "commands"
     CONVERGENCE = "convergence"
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from supvisors.model import ProcessRule
+from supvisors.model import Distribution, ProcessRule, RunningFailureStrategy, StartingStrategy
 from tests.checker.desired import RULE, Switch, Write
 from tests.checker.history import (
     NEVER,
@@ -18,6 +18,7 @@ from tests.checker.history import (
     FaultKind,
     History,
     Origin,
+    Result,
     Run,
     application_of,
 )
@@ -28,6 +29,12 @@ LOADING_MAX: Final = 100
 APPLICATION_ACTIONS: Final = (
     Action.START_APPLICATION,
     Action.STOP_APPLICATION,
+    Action.RESTART_APPLICATION,
+)
+_STARTS: Final = (
+    Action.START,
+    Action.RESTART,
+    Action.START_APPLICATION,
     Action.RESTART_APPLICATION,
 )
 RESTART_ACTIONS: Final = (Action.RESTART, Action.ROLLING_RESTART, Action.RESTART_APPLICATION)
@@ -100,6 +107,7 @@ class Cluster:
     """
 
     def __init__(self, history: History, now_s: float) -> None:
+        history = _with_ending_crashes(history)
         self.history = history
         self.now_s = now_s
         self.configuration = history.configuration
@@ -187,24 +195,104 @@ class Cluster:
 
     def fitting_hosts(self, slot: Slot, at_s: float, avoid: Collection[str] = ()) -> list[str]:
         """Return the hosts on which a slot can certainly be started at a time."""
+        hosts = [host for host in self._hosts_for([slot], at_s) if host not in avoid]
+        if self.is_colocated(slot):
+            hosts = self._at_home(slot, at_s, hosts)
+        local = self._local_hosts(slot, at_s)
+        if local:  # the master uses one of them, and the history does not show which
+            return sorted(local) if local.issubset(hosts) else []
+        return hosts
+
+    def can_leave(self, slot: Slot, at_s: float) -> bool:
+        """Return whether a drain can certainly move a slot, with its application if colocated."""
+        if not self.is_colocated(slot):
+            return bool(self.fitting_hosts(slot, at_s, slot.failed_hosts))
+        members = self.members(slot.application)
+        alive = [each for each in members if each.alive(at_s)]
+        needed = [each for each in members if each in alive or each.rule.start_sequence > 0]
+        is_held = any(each.disabled.possibly_set(at_s) for each in alive)
+        return not is_held and bool(self._hosts_for(needed, at_s))
+
+    def is_colocated(self, slot: Slot) -> bool:
+        distribution = self.configuration.applications[slot.application].distribution
+        return distribution is not Distribution.ALL_INSTANCES
+
+    def place(self, slot: Slot, host: str) -> str:
+        """Return the node of a host if a slot's application is kept on one node, else the host."""
+        distribution = self.configuration.applications[slot.application].distribution
+        is_by_node = distribution is Distribution.SINGLE_NODE
+        return self.configuration.nodes.get(host, host) if is_by_node else host
+
+    def starting_strategy(self, slot: Slot) -> StartingStrategy:
+        """Return the strategy that applies to a slot unless a command names another."""
+        application = self.configuration.applications[slot.application]
+        return application.starting_strategy or self.configuration.starting
+
+    def is_local(self, slot: Slot, command: Command) -> bool:
+        """Return whether a command starts a slot with the strategy LOCAL."""
+        strategy = command.starting or self.starting_strategy(slot)
+        return command.action in _STARTS and strategy is StartingStrategy.LOCAL
+
+    def _local_hosts(self, slot: Slot, at_s: float) -> set[str]:
+        """Return the hosts to which the strategy LOCAL may restrict the next start of a slot."""
+        if not slot.rule.single:
+            return set()
+        slots = self.members(slot.application) if self.is_colocated(slot) else [slot]
+        hosts = set()
+        for each in slots:
+            runs = [run for run in each.runs if run.start_s <= at_s]
+            served_s = max((r.start_s for r in runs if each.ready_s(r) <= at_s), default=-NEVER)
+            for command in each.commands:
+                is_open = self.timeline.calm_after(command.issued_s) >= served_s
+                if is_open and command.issued_s <= at_s and self.is_local(each, command):
+                    hosts.add(command.host)
+            if runs and self.starting_strategy(each) is StartingStrategy.LOCAL:
+                hosts.update(run.host for run in (runs[-1], *each.duplicates(runs[-1])))
+        return hosts
+
+    def _at_home(self, slot: Slot, at_s: float, hosts: list[str]) -> list[str]:
+        """Return those of some hosts that certainly are, or can become, an application's home."""
+        members = self.members(slot.application)
+        others = (run for each in members if each is not slot for run in each.alive(at_s))
+        places = {self.place(slot, run.host) for run in others}
+        if places:
+            return [host for host in hosts if places == {self.place(slot, host)}]
+        # A failed start does not try a second home.
+        lasts = filter(None, (each.last_ended(at_s) for each in members))
+        if any(run.ending is Ending.START_FAILED for run in lasts):
+            return []
+        needed = [each for each in members if each is slot or each.rule.start_sequence > 0]
+        return [host for host in self._hosts_for(needed, at_s) if host in hosts]
+
+    def _hosts_for(self, slots: list[Slot], at_s: float) -> list[str]:
+        """Return the hosts that have all of some slots, and room for all of them."""
         installed = {
-            each.host
+            (each.program, each.host)
             for each in self.history.installations
-            if each.program == slot.program and each.start_s <= at_s < each.end_s
+            if each.start_s <= at_s < each.end_s
         }
+        needed = sum(slot.rule.expected_loading for slot in slots)
         return [
             host
-            for host in slot.hosts
-            if host in installed
-            and host not in avoid
+            for host in slots[0].hosts
+            if all((slot.program, host) in installed for slot in slots)
             and not self.drained[host].possibly_set(at_s)
-            and self._loading(host, at_s, slot) + slot.rule.expected_loading <= LOADING_MAX
+            and self._loading(host, at_s, slots) + needed <= LOADING_MAX
         ]
 
-    def _loading(self, host: str, at_s: float, without: Slot) -> int:
-        others = (slot for slot in self.slots if slot is not without)
+    def _loading(self, host: str, at_s: float, without: list[Slot]) -> int:
+        others = [slot for slot in self.slots if slot not in without]
         runs = ((slot, run) for slot in others for run in slot.alive(at_s))
-        return sum(slot.rule.expected_loading for slot, run in runs if run.host == host)
+        loading = sum(slot.rule.expected_loading for slot, run in runs if run.host == host)
+        reserved = (slot for slot in others if self._may_reserve(slot, host, at_s))
+        return loading + sum(slot.rule.expected_loading for slot in reserved)
+
+    def _may_reserve(self, slot: Slot, host: str, at_s: float) -> bool:
+        """Return whether a colocated slot may hold room on a host while it waits to start."""
+        if at_s >= self.now_s or not self.is_colocated(slot) or slot.alive(at_s):
+            return False
+        runs = (run for each in self.members(slot.application) for run in each.alive(at_s))
+        return any(self.place(slot, run.host) == self.place(slot, host) for run in runs)
 
     def _slots(self) -> Iterator[Slot]:
         for program, rule in self.configuration.programs.items():
@@ -294,6 +382,34 @@ class Cluster:
             each.host == host and each.end_s == at_s and each.ending is Ending.POWER_LOST
             for each in self.history.installations
         )
+
+
+def _with_ending_crashes(history: History) -> History:
+    """Return a history in which each crash that may end the cluster is also such a command."""
+    configuration = history.configuration
+    strategies = (RunningFailureStrategy.SHUTDOWN, RunningFailureStrategy.RESTART)
+    commands = []
+    for run in history.runs:
+        rule = configuration.programs.get(run.program)
+        if rule is None or rule.running_failure_strategy not in strategies:
+            continue
+        # The conciliation strategy RUNNING_FAILURE treats the stop of all copies as a crash.
+        is_conciliated = run.ending is Ending.STOPPED_BY_AGENT and any(
+            other is not run and other.program == run.program and other.is_alive(run.start_s)
+            for other in history.runs
+        )
+        if run.ending is Ending.CRASHED or is_conciliated:
+            commands.append(
+                Command(
+                    action=Action.END_CLUSTER,
+                    host=run.host,
+                    issued_s=min(run.stopping_s, run.end_s),
+                    result=Result.DISCONNECTED,
+                    answered_s=run.end_s,
+                )
+            )
+    commands = sorted([*history.commands, *commands], key=lambda command: command.issued_s)
+    return replace(history, commands=commands)
 
 
 def _applies(command: Command, slot: Slot) -> bool:

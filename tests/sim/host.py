@@ -634,7 +634,11 @@ class Host:
     def give_roster(self, cluster: tuple[str, ...]) -> None:
         """Give the agents a roster with endpoints, which a promotion or a demotion needs."""
         self.cluster = cluster
-        self.roster = tuple(RosterEntry(n, slot, n, 65001) for slot, n in enumerate(cluster))
+        nodes = self.setting.workload.nodes
+        self.roster = tuple(
+            RosterEntry(n, slot, nodes.get(n, n), 65001 + (10 * slot if nodes else 0))
+            for slot, n in enumerate(cluster)
+        )
 
     def initial_roster(self) -> tuple[RosterEntry, ...]:
         """Return the roster with which an agent starts. A member's has no stamps."""

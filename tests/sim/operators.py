@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
 from typing import Final
 
 from supvisors.agent import handlers
 from supvisors.agent.handlers.context import CheckedRules
-from supvisors.core.inputs import RequestId
+from supvisors.core.inputs import MasterRequest, RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.records import RulesRecord
-from supvisors.model import ConciliationStrategy
+from supvisors.model import ConciliationStrategy, StartingStrategy
 from tests.checker.history import Action, Command, History, Result, application_of
 from tests.checker.slots import APPLICATION_ACTIONS
 from tests.memory_bus import DeliveryRule
@@ -243,7 +243,8 @@ class Operators:
 
     def _method(self, command: Command, target: str) -> tuple[str, *tuple[object, ...]]:
         """Return the name and the parameters of the API method for a command."""
-        strategy = str(self._rng.choice(_STRATEGIES))
+        strategy = str(self._rng.choice((*_STRATEGIES, *self._workload.more_strategies)))
+        command.starting = StartingStrategy(strategy) if strategy else None
         waits = command.waits
         if command.is_for_all:
             is_stop = command.action is Action.STOP_APPLICATION
@@ -303,7 +304,11 @@ class Operators:
                     call.command.targets = tuple(filter(known.__contains__, call.command.targets))
             self._history.commands.append(call.command)
             self._history.commands.sort(key=lambda command: command.issued_s)
-        call.executor.handle_input(deferred.make_input(request))
+        input_ = deferred.make_input(request)
+        if call.caller is not call.executor and isinstance(input_, MasterRequest):
+            wanted = replace(input_.wanted, console=call.caller.host.address)
+            input_ = replace(input_, wanted=wanted)
+        call.executor.handle_input(input_)
 
     def _reply(self, call: _Call, result: Result) -> None:
         if call.caller is call.executor:

@@ -137,8 +137,11 @@ def describe(history: History) -> Iterator[str]:
     yield f"voters {voters}, quorum {configuration.quorum}, {configuration.conciliation}"
     if configuration.labels:
         yield f"labels {configuration.labels}, indexes {configuration.indexes}"
+    if configuration.nodes:
+        yield f"nodes {configuration.nodes}"
     for name, application in configuration.applications.items():
-        yield f"{name}: sequence {application.start_sequence}"
+        strategy = application.starting_strategy or configuration.starting
+        yield f"{name}: sequence {application.start_sequence} {application.distribution} {strategy}"
     for name, rule in configuration.programs.items():
         flags = (
             "required " * rule.required

@@ -68,6 +68,8 @@ class Workload:
         manual_actions: the probability that `supervisorctl` starts or stops a managed program.
         updates: the probability that `supervisorctl` adds, removes or updates a group.
         command_interval_s: the mean time between two commands; 0 for no random commands.
+        nodes: the host string of each host; empty if every host is a node of its own.
+        more_strategies: the starting strategies that commands use besides the basic ones.
         labels: the option of that name, by host.
         indexes: by namespec, the index of each process whose name uses `process_num`.
         has_patterns: the rules match the applications by pattern instead of by name.
@@ -83,6 +85,8 @@ class Workload:
     manual_actions: float = 0.0
     updates: float = 0.0
     command_interval_s: float = 0.0
+    nodes: Mapping[str, str] = field(default_factory=dict)
+    more_strategies: tuple[StartingStrategy, ...] = ()
     labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: Mapping[str, int] = field(default_factory=dict)
     has_patterns: bool = False

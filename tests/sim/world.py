@@ -37,6 +37,7 @@ from tests.sim.invariant import InvariantError
 from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.sim.network_conditions import NetworkConditions
 from tests.sim.operators import Operators
+from tests.sim.placements import give_nodes, with_placements
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.supervisord import Supervisord
 from tests.sim.trace import Trace
@@ -106,14 +107,18 @@ class World:
         self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
         names = tuple(self.plan.lists)
         # The text is part of the random seed: changing it changes every recorded run.
-        self.workload = workload or with_formulas(
-            with_addresses(
-                random_workload(
-                    Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
+        self.workload = workload or with_placements(
+            with_formulas(
+                with_addresses(
+                    random_workload(
+                        Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
+                    ),
+                    names,
+                    seed,
                 ),
-                names,
                 seed,
             ),
+            self.plan,
             seed,
         )
         if self.plan.may_be_silent:  # there is no master without enough agents
@@ -174,6 +179,8 @@ class World:
             quorum=self.workload.quorum,
             conciliation=self.workload.policy.conciliation,
             deadlines=DEADLINES,
+            nodes=self.workload.nodes,
+            starting=self.workload.policy.starting,
             labels=self.workload.labels,
             indexes=self.workload.indexes,
         )
@@ -199,6 +206,7 @@ class World:
             AssertionError: a core failed one of its own assertions.
         """
         self._trace_plan()
+        give_nodes(self.hosts)
         self.director_changes.schedule()
         for name, start_s in self.plan.starts_s.items():
             self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)

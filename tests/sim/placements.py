@@ -1,0 +1,63 @@
+"""Adds colocated applications, nodes, LOCAL, SHUTDOWN and RESTART to a random workload."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from random import Random
+from typing import Final
+
+from supvisors.model import Distribution, RunningFailureStrategy, StartingStrategy
+from tests.sim.faults import Plan
+from tests.sim.host import Host
+from tests.sim.workload import Workload
+
+#: Lower seeds keep their workload, because regression tests replay them.
+FIRST_PLACEMENT_SEED: Final = 3000
+
+_STRATEGIES: Final = (
+    StartingStrategy.LOCAL,
+    StartingStrategy.LESS_LOADED_NODE,
+    StartingStrategy.MOST_LOADED_NODE,
+)
+
+
+def with_placements(workload: Workload, plan: Plan, seed: int) -> Workload:
+    """Return a workload with more kinds of placement and failure rules."""
+    rng = Random(f"placements of {seed}")
+    if seed < FIRST_PLACEMENT_SEED or rng.random() < 0.4:
+        return workload
+    hosts = tuple(plan.lists)
+    rules = dict(workload.process_rules)
+    applications = dict(workload.application_rules)
+    for name in ("shop", "lab"):  # `office` has replicas, which cannot be colocated
+        if rng.random() < 0.7:
+            distribution = rng.choice([Distribution.SINGLE_INSTANCE, Distribution.SINGLE_NODE])
+            applications[name] = replace(applications[name], distribution=distribution)
+            addresses = rng.choice([("*",), tuple(rng.sample(hosts, rng.randint(1, len(hosts))))])
+            for program in workload.groups[name]:
+                namespec = f"{name}:{program}"
+                rules[namespec] = replace(rules[namespec], addresses=addresses)
+    for name, rule in applications.items():
+        if rng.random() < 0.3:
+            applications[name] = replace(rule, starting_strategy=rng.choice(_STRATEGIES))
+    group, program = rng.choice([("shop", "db"), ("office", "mail"), ("lab", "probe")])
+    # A program that always crashes would end the cluster again after each start.
+    if not plan.gentle and not workload.program((group, program)).exits and rng.random() < 0.4:
+        strategy = rng.choice([RunningFailureStrategy.SHUTDOWN, RunningFailureStrategy.RESTART])
+        namespec = f"{group}:{program}"
+        rules[namespec] = replace(rules[namespec], running_failure_strategy=strategy)
+    return replace(
+        workload,
+        process_rules=rules,
+        application_rules=applications,
+        nodes={host: f"node{rng.randrange(len(hosts))}" for host in hosts},
+        more_strategies=_STRATEGIES,
+    )
+
+
+def give_nodes(hosts: Mapping[str, Host]) -> None:
+    """Give the agents a roster if the workload has nodes, which are its host strings."""
+    for host in hosts.values():
+        if host.setting.workload.nodes:
+            host.give_roster(tuple(hosts))
