@@ -244,7 +244,7 @@ class Operators:
     def _method(self, command: Command, target: str) -> tuple[str, *tuple[object, ...]]:
         """Return the name and the parameters of the API method for a command."""
         strategy = str(self._rng.choice((*_STRATEGIES, *self._workload.more_strategies)))
-        command.starting = StartingStrategy(strategy) if strategy else None
+        command.starting = StartingStrategy(strategy) if strategy and target != ALL else None
         waits = command.waits
         if command.is_for_all:
             is_stop = command.action is Action.STOP_APPLICATION

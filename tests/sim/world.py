@@ -206,10 +206,7 @@ class World:
             AssertionError: a core failed one of its own assertions.
         """
         self._trace_plan()
-        give_nodes(self.hosts)
-        self.director_changes.schedule()
-        for name, start_s in self.plan.starts_s.items():
-            self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)
+        self._schedule_boots()
         for index, fault in enumerate(self.plan.faults):
             if self._only is None or index in self._only:
                 self.scheduler.schedule(fault.at_s, partial(self.inject, fault))
@@ -238,6 +235,13 @@ class World:
                 check_equivalence(host.agent)
         if names := unexplained(self.hosts, self.workload, self.history):
             raise InvariantError("a warning names each program that is down", ", ".join(names))
+
+    def _schedule_boots(self) -> None:
+        """Prepare the rosters, and schedule the first start of each supervisord."""
+        give_nodes(self.hosts)
+        self.director_changes.schedule()
+        for name, start_s in self.plan.starts_s.items():
+            self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)
 
     def _play(self) -> None:
         """Run until the faults and the commands end."""

@@ -20,6 +20,7 @@ from supvisors.model import (
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
+    StartingStrategy,
     is_label,
 )
 from supvisors.plugin.config_hook import SECTION
@@ -30,6 +31,11 @@ from supvisors.rules.table import PERCENT_MAX
 
 _NAMES_SHOWN_MAX: Final = 10
 _RESTARTS: Final = "RESTART_PROCESS or RESTART_APPLICATION"
+_IGNORE_LOSS: Final = (
+    RunningFailureStrategy.CONTINUE,
+    RunningFailureStrategy.SHUTDOWN,
+    RunningFailureStrategy.RESTART,
+)
 
 
 class Reason(StrEnum):
@@ -41,6 +47,7 @@ class Reason(StrEnum):
     LOADING = "loading"
     ONE_PER_HOST = "one_per_host"
     ONE_ALLOWED_HOST = "one_allowed_host"
+    LOCAL = "local"
     CONTINUE = "continue"
     STOP_APPLICATION = "stop_application"
     STOPPED_WITH_ANOTHER = "stopped_with_another"
@@ -83,7 +90,7 @@ def failover_gaps(
     """Return the programs that would not fail over, grouped by cause; cluster-wide causes first."""
     hosts = None if settings.rule_names is None else [entry.name for entry in settings.addresses]
     applications = [
-        _Application(rules, managed, name, reading, hosts)
+        _Application(rules, managed, name, reading, hosts, starting=settings.starting_strategy)
         for managed in rules.declared
         for name in reading.processes
         if rules.application_of(name) is managed
@@ -173,6 +180,7 @@ class _Application:
 
     Args:
         hosts: the names of all hosts, or None if this host cannot know them.
+        starting: the option `starting_strategy`.
 
     Attributes:
         services: the rules by process name, without programs that are meant to exit (`wait_exit`).
@@ -185,11 +193,14 @@ class _Application:
         group: str,
         reading: ParsedConf,
         hosts: Sequence[str] | None,
+        *,
+        starting: StartingStrategy,
     ) -> None:
         names = reading.processes[group]
         self.name = group
         self._managed = managed
         self._hosts = hosts
+        self._starting = rules.application(group).starting_strategy or starting
         self._indexes = reading.indexes
         self._has_autostart = any(each == group for _, each in reading.autostarted)
         self._programs = {name: managed.program_of(name) for name in names}
@@ -246,8 +257,13 @@ class _Application:
             if rule.is_by_index:
                 fix = f"Remove {rule.addresses[0]} from <addresses>, or remove the element"
             yield _Cause(Reason.ONE_ALLOWED_HOST, problem, fix)
-        if rule.running_failure_strategy is RunningFailureStrategy.CONTINUE:
+        if self._starting is StartingStrategy.LOCAL:
+            problem = "starting_strategy is LOCAL, which restarts a program only where it ran"
+            yield _Cause(Reason.LOCAL, problem, "Choose another starting_strategy")
+        if rule.running_failure_strategy in _IGNORE_LOSS:
             problem = "running_failure_strategy is CONTINUE (the default), which restarts nothing"
+            if (strategy := rule.running_failure_strategy) is not RunningFailureStrategy.CONTINUE:
+                problem = f"running_failure_strategy is {strategy}, which acts only on a crash"
             restarts = self._lost_with(name, RunningFailureStrategy.RESTART_APPLICATION)
             if restarts:
                 problem += (

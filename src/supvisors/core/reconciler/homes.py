@@ -46,7 +46,7 @@ _Layout = dict[str, str]
 
 _NEEDS_HOST: Final = frozenset({State.STARTABLE, State.UNSCHEDULABLE})
 _AWAITS_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
-_STARTS: Final = frozenset({CauseKind.START_APPLICATION, CauseKind.START})
+_STARTS: Final = frozenset({CauseKind.START_ALL, CauseKind.START_APPLICATION, CauseKind.START})
 _BY_NODE: Final = {
     StartingStrategy.LESS_LOADED: StartingStrategy.LESS_LOADED_NODE,
     StartingStrategy.MOST_LOADED: StartingStrategy.MOST_LOADED_NODE,

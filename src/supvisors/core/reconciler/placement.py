@@ -16,7 +16,13 @@ LOADING_MAX: Final = 100
 
 #: The commands for which the strategy LOCAL chooses the operator's host.
 _REQUESTS: Final = frozenset(
-    {CauseKind.START_APPLICATION, CauseKind.RESTART_APPLICATION, CauseKind.START, CauseKind.RESTART}
+    {
+        CauseKind.START_ALL,
+        CauseKind.START_APPLICATION,
+        CauseKind.RESTART_APPLICATION,
+        CauseKind.START,
+        CauseKind.RESTART,
+    }
 )
 #: The starts that replace a process after a crash or the loss of its host.
 _RECOVERIES: Final = frozenset(
