@@ -33,7 +33,7 @@ class ClassicCluster(Cluster):
         lines = (
             f"supvisors_list = {', '.join(entries)}\nevent_port = {host.event_port}\n"
             f"rules_files = {self.directory}/rules*.xml\nsynchro_timeout = 60\n"
-            "state_dir = %(here)s/state\n"
+            f"state_dir = {host.directory}/state\n"
         )
         base = BASE.replace("identifier = alpha", f"identifier = {name}")
         host.write(self.programs, "", base.replace(FACTORY, FACTORY + lines))
