@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
+from typing import Any
 
 import pytest
 from lxml import etree
@@ -91,6 +92,18 @@ EVERY_REASON = "".join(
 )
 
 
+def _group_name(application: Any) -> str:
+    """Return the name of an `<application>`, or a name that its simple pattern matches."""
+    return str(
+        application.get("name") or application.get("pattern").strip("^$").replace(r"\d+", "1")
+    )
+
+
+def _without_network_checks(text: str) -> str:
+    """Remove the checks that the harmless programs cannot pass. They can only write to a log."""
+    return re.sub(r"<(?:liveness |readiness (?!log=))[^>]*/>", "", text)
+
+
 class Example:
     """A rules file, and a harmless program for each of its `<program>` elements.
 
@@ -105,7 +118,7 @@ class Example:
         self.marked: set[str] = set()
         self.groups: dict[str, list[str]] = {}
         for program in etree.fromstring(text.encode()).iter("program"):
-            group = program.getparent().get("name")
+            group = _group_name(program.getparent())
             names = [f"{program.get('pattern')}{number}" for number in range(COPIES)]
             names = [program.get("name")] if program.get("name") else names
             self.groups.setdefault(group, []).extend(names)
@@ -131,8 +144,10 @@ class Example:
         return "\n".join(lines)
 
     def cluster(self, directory: Path) -> AbstractContextManager[Cluster]:
-        (directory / "rules.xml").write_text(self.text)
+        (directory / "rules.xml").write_text(_without_network_checks(self.text))
         options = f"{QUICK}\nrules_file = {directory}/rules.xml\nstate_dir = %(here)s/state"
+        if labels := sorted(set(re.findall(r"@(\w+)", self.text))):
+            options += f"\nlabels = {', '.join(labels)}"
         return cluster(directory, options=options, programs=self.programs())
 
 
