@@ -13,8 +13,9 @@ from typing import Final
 from supervisor.options import UnhosedConfigParser
 
 from supvisors.config import OPTIONS, ConfigError, HostFacts, parse_settings
-from supvisors.config.locate import locate
-from supvisors.plugin.config_hook import SECTION, collect
+from supvisors.config.classic import ClassicContext
+from supvisors.config.locate import CLASSIC_NAMES, locate
+from supvisors.plugin.config_hook import PLUGIN_SECTION, SECTION, collect
 from tests.fuzz.target import FuzzTarget, mutate
 
 VALUES: Final = (
@@ -22,6 +23,11 @@ VALUES: Final = (
     *("0", "1", "65002", "-1", "99999999999999999999", "1e3", "50MB", "\u0661"),
     *("%(here)s/x", "%(ENV_HOME)s", "%(x", "%", "%%", "/x", "x/../y", "nobody", "info"),
     *("LESS_LOADED", "STOP", "\x1b[2J", "a\n  b", "; x", "# y", "=", ":", "'", ""),
+    *("<alpha>localhost:9001:, localhost::7000,", "alpha, Alpha:9002", "LIST, TIMEOUT", "AUTO"),
+)
+CLASSIC_OPTIONS: Final = (
+    *(name for names in CLASSIC_NAMES.values() for name in names),
+    *("event_link", "synchro_options", "disabilities_file", "multicast_ttl", "stats_histo"),
 )
 HOST: Final = HostFacts(("alpha", "localhost"), ("127.0.0.1",))
 
@@ -31,12 +37,14 @@ class Options(FuzzTarget):
 
     def __init__(self, rng: random.Random, directory: Path) -> None:
         super().__init__(rng, directory)
-        self._names = [option.name for option in OPTIONS]
+        self._names = [*(option.name for option in OPTIONS), *CLASSIC_OPTIONS]
 
     def try_input(self) -> str:
         rng = self.rng
-        names = rng.sample(self._names, rng.randint(0, 6))
-        text = f"[{SECTION}]\n" + "".join(f"{n} = {rng.choice(VALUES)}\n" for n in names)
+        text = rng.choice(("", "[inet_http_server]\nport = :9001\n"))
+        for section in (SECTION, PLUGIN_SECTION):
+            names = rng.sample(self._names, rng.randint(0, 3))
+            text += f"[{section}]\n" + "".join(f"{n} = {rng.choice(VALUES)}\n" for n in names)
         if rng.random() < 0.5:
             data = text.encode()
             text = mutate(data, [data], rng, [v.encode() for v in VALUES]).decode(errors="replace")
@@ -54,6 +62,7 @@ class Options(FuzzTarget):
                 where=lambda option: ("a.conf", locate(text, SECTION, option)),
                 identifier=rng.choice(("alpha", "supervisor", "\u00e9")),
                 host=HOST,
+                classic=ClassicContext(**collected.classic),
             )
         except ConfigError as error:
             for problem in error.problems:
