@@ -144,6 +144,20 @@ def test_a_console_application_starts_on_the_host_that_asked_for_it(tmp_path: Pa
         assert copies(hosts, "desk:model") == copies(hosts, "desk:window") == ["left"]
 
 
+@pytest.mark.long("live-long")
+def test_local_is_the_console_and_not_the_director_that_relays_its_command(tmp_path: Path) -> None:
+    rules = CONSOLE.replace("left, right", "server, left")
+    options = "cluster = star\ndirectors = server\nconsoles = left"
+    written = programs({"desk": ("model", "window")})
+    with managed(tmp_path, rules, options, written, names=("server", "left")) as hosts:
+        hosts.start()
+        preview = run("-c", hosts.by_name["left"].conf, "what-if", "start", "desk", "--json")
+        assert '"left"' in preview.stdout, preview.stdout + preview.stderr
+        assert '"server"' not in preview.stdout
+        supvisors(hosts, "left", "start", "desk", "--here")
+        assert copies(hosts, "desk:model") == copies(hosts, "desk:window") == ["left"]
+
+
 FRAGILE = """<root><application name="plant"><start_sequence>1</start_sequence>
   <program name="pump"><start_sequence>1</start_sequence>
     <running_failure_strategy>RESTART</running_failure_strategy></program>

@@ -335,6 +335,7 @@ def test_members_may_query_but_only_consoles_may_send_commands(
         director.relay.serve(member, as_json(request), answers.append)
         await until(lambda: answers or director.calls)
         assert [call.by for call in director.calls] == [f"ann at {member}"] * (not words)
+        assert [call.console for call in director.calls] == [member] * (not words)
         assert [words in json.loads(each)["text"] for each in answers] == [True] * bool(words)
 
     run_scenario(scenario, tmp_path)
