@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import pairwise
 
 import pytest
@@ -15,12 +16,13 @@ from msgspec import structs
 from playwright.sync_api import Browser, BrowserContext, expect
 
 from supvisors.api.roles import Role
-from supvisors.model import AddressState, ProcessState
+from supvisors.core.outputs import Publish
+from supvisors.model import AddressState, HealthState, HealthStatus, ProcessState
 from supvisors.publisher import publisher
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.live.harness import wait_for
 from tests.page.browser import Tab, profile
-from tests.page.large import change, fill, tick
+from tests.page.large import change, fill, status_of, tick
 from tests.web.synthetic import SyntheticAgent, synthetic
 
 pytestmark = pytest.mark.needs("chromium", "npm")
@@ -228,3 +230,18 @@ def test_old_statuses_are_shown_as_lagging(
     wait_for(shows_lag, tab.header.inner_text, every_s=0.1)
     monkeypatch.undo()
     tab.wait_live()
+
+
+def test_health_is_shown_from_the_snapshot_and_from_later_messages(context: BrowserContext) -> None:
+    with synthetic() as agent:
+        tick(agent, [0])
+        agent.publish(Publish(status_of(0, RUNNING)))
+        late = HealthStatus("app0", "p0", "alpha", HealthState.LATE, "no answer")
+        agent.publish(Publish(late))
+        agent.start_http_server()
+        tab = Tab(context, agent.caller, "processes")
+        expect(tab.row("app0:p0")).to_contain_text(re.compile(r"RUNNING \(late\).*no answer"))
+        agent.publish(Publish(replace(late, state=HealthState.WAITING)))
+        expect(tab.row("app0:p0")).to_contain_text("RUNNING (waiting)")
+        agent.publish(Publish(late.cleared()))
+        expect(tab.row("app0:p0")).not_to_contain_text(re.compile("waiting|no answer"))
