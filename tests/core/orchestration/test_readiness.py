@@ -101,7 +101,8 @@ def test_master_does_not_interfere_with_a_liveness_restart() -> None:
     for state in (S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING):
         cluster.report_states("shop:db", "alpha", state)
         cluster.seconds(2)
-        assert cluster.view("beta").plans == cluster.view("beta").intents == ()
+        view = cluster.view("beta")
+        assert (view.plans, view.intents) == ((), ())
     assert cluster.commands() == []
     assert cluster.where("shop:db") == ["alpha"]
 
