@@ -24,11 +24,10 @@ from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.cli.show.health import health_text, worst_health
+from supvisors.cli.show.health import health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
-from supvisors.model import HealthState, HealthStatus
 from supvisors.shared.plain_text import printable
 
 #: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
@@ -224,20 +223,16 @@ def _healthy_own_groups(found: Body) -> set[str]:
     return healthy
 
 
-def _health_by_process(found: Body) -> dict[str, dict[str, HealthStatus]]:
+def _health_by_process(found: Body) -> dict[str, dict[str, Body]]:
     """Return the health in the status `found`, by namespec and host."""
-    health: dict[str, dict[str, HealthStatus]] = {}
+    health: dict[str, dict[str, Body]] = {}
     for body in found.get("health", ()):
-        state = HealthState(body["statecode"])
-        host = body["address"]
-        health.setdefault(namespec_of(body), {})[host] = HealthStatus(
-            body["application_name"], body["process_name"], host, state, body["reason"]
-        )
+        health.setdefault(namespec_of(body), {})[body["address"]] = body
     return health
 
 
 def _process_cells(
-    body: Body, copies: Body, health: Mapping[str, HealthStatus], now_ms: int
+    body: Body, copies: Body, health: Mapping[str, Body], now_ms: int
 ) -> Iterator[tuple[tuple[str | Text, ...], str]]:
     """Yield state, count, host, pid and uptime: for each copy, or once for the whole process.
 
@@ -247,20 +242,24 @@ def _process_cells(
     if "expected" in copies:
         style = "" if copies["running"] == copies["expected"] else BUSY
         count = Text(f"{copies['running']}/{copies['expected']}", style)
+    names = {host: each["statename"] for host, each in health.items()}
     for copy in copies.get("hosts", ()):
         uptime = _uptime(now_ms - copy["started_ms"]) if copy["started_ms"] else ""
         host = copy["address"]
-        shown = worst_health(copy["statename"], [health[host]] if host in health else [])
-        state = health_text(copy["statename"], shown) if shown else state_text(copy)
-        yield (state, count, host, str(copy["pid"] or ""), uptime), shown.reason if shown else ""
+        state = state_text(copy)
+        reason = ""
+        if is_health_shown(copy["statename"], names.get(host, "NONE")):
+            state = health_text(copy["statename"], names[host])
+            reason = health[host]["reason"]
+        yield (state, count, host, str(copy["pid"] or ""), uptime), reason
     if not copies.get("hosts"):
         hosts = body["addresses"]
         location = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
         state = state_text(body, is_bad=not body["expected_exit"])
         reason = ""
-        if shown := worst_health(body["statename"], health.values()):
-            state = health_text(body["statename"], shown)
-            reason = ": ".join(filter(None, (f"on {shown.address}", shown.reason)))
+        if host := least_healthy_host(body["statename"], names):
+            state = health_text(body["statename"], names[host])
+            reason = ": ".join(filter(None, (f"on {host}", health[host]["reason"])))
         yield (state, count, location, "", ""), reason
 
 

@@ -16,7 +16,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
 from supvisors.cli.remote.targets import connected, expand
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
-from supvisors.cli.show.health import health_text, worst_health
+from supvisors.cli.show.health import health_text, is_health_shown
 from supvisors.cli.show.tables import (
     MS_PER_S,
     Body,
@@ -25,7 +25,7 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
-from supvisors.model import HealthState, HealthStatus, namespec
+from supvisors.model import namespec
 from supvisors.shared.plain_text import printable
 
 _LABEL_WIDTH: Final = len("restarts")
@@ -145,9 +145,8 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
 
 
 def _state_with_health(facts: Body) -> Text:
-    state = HealthState[facts.get("health", "NONE")]
-    health = HealthStatus(facts["application_name"], facts["process_name"], facts["address"], state)
-    if worst_health(facts["statename"], [health]):
+    health = facts.get("health", "NONE")
+    if is_health_shown(facts["statename"], health):
         return health_text(facts["statename"], health)
     return state_text(facts, is_bad=not facts["expected"])
 

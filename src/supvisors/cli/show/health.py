@@ -1,30 +1,36 @@
-"""Formats the health of a process together with its state, as in `RUNNING (waiting)`."""
+"""Formats the health of a process together with its state, as in `RUNNING (waiting)`.
+
+States are given by name, because `supvisors status` starts faster without `supvisors.model`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Mapping
+from typing import Final
 
 from rich.text import Text
 
 from supvisors.cli.show.console import BAD, BUSY
-from supvisors.model import FAILED_HEALTH, HealthState, HealthStatus, ProcessState
+
+#: The names of `model.FAILED_HEALTH`, the most serious first.
+FAILED_HEALTH_NAMES: Final = ("UNHEALTHY", "LATE")
 
 
-def worst_health(statename: str, copies: Iterable[HealthStatus]) -> HealthStatus | None:
-    """Return the health to show next to a process state, or None if the state says it all.
+def is_health_shown(statename: str, health: str) -> bool:
+    """Return whether a health adds information to a process state.
 
     WAITING is shown only next to RUNNING, because a process that is STARTING is never ready.
     """
-    is_running = statename == ProcessState.RUNNING.name
-    shown = (
-        each
-        for each in copies
-        if each.state in FAILED_HEALTH or (is_running and each.state is HealthState.WAITING)
-    )
-    return max(shown, key=lambda each: each.state, default=None)
+    return health in FAILED_HEALTH_NAMES or (statename, health) == ("RUNNING", "WAITING")
 
 
-def health_text(statename: str, health: HealthStatus) -> Text:
+def least_healthy_host(statename: str, health_by_host: Mapping[str, str]) -> str:
+    """Return the host whose health is shown next to a process state, or '' if none is shown."""
+    shown = (host for host, health in health_by_host.items() if is_health_shown(statename, health))
+    order = (*FAILED_HEALTH_NAMES, "WAITING")
+    return min(shown, key=lambda host: order.index(health_by_host[host]), default="")
+
+
+def health_text(statename: str, health: str) -> Text:
     """Return a process state followed by the health in parentheses, in the colour of the health."""
-    style = BAD if health.state in FAILED_HEALTH else BUSY
-    return Text(f"{statename} ({health.state.name.lower()})", style)
+    return Text(f"{statename} ({health.lower()})", BAD if health in FAILED_HEALTH_NAMES else BUSY)

@@ -17,8 +17,8 @@ from supvisors.cli.remote.names import (
     namespec_of,
     plan_involves,
 )
+from supvisors.cli.show.health import FAILED_HEALTH_NAMES
 from supvisors.cli.show.tables import Body
-from supvisors.model import FAILED_HEALTH
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
 
@@ -83,7 +83,9 @@ def _filter_failed(part: dict[str, Any]) -> None:
     # location of the problem, so the warning does not apply to that host.
     warned = {warning.partition(" ")[0] for warning in part["warnings"]}
     # A member that cannot reach a director has the health, but no warnings about processes.
-    warned |= {namespec_of(b) for b in part.get("health", ()) if b["statecode"] in FAILED_HEALTH}
+    warned |= {
+        namespec_of(b) for b in part.get("health", ()) if b["statename"] in FAILED_HEALTH_NAMES
+    }
     others = [warning for warning in part["warnings"] if ":" not in warning.partition(" ")[0]]
     part["addresses"] = [
         body

@@ -9,7 +9,7 @@ from bisect import bisect_left, insort
 from collections import Counter
 from itertools import zip_longest
 
-from supvisors.cli.show.health import worst_health
+from supvisors.cli.show.health import least_healthy_host
 from supvisors.cli.top.agent_client import AgentClient
 from supvisors.cli.top.port_reader import LIVE, PortReader
 from supvisors.cli.top.text import natural_key
@@ -143,7 +143,9 @@ class ClusterModel:
         if name not in self.cluster.health or name not in self.cluster.processes:
             return None
         statename = self.cluster.processes[name].state.name
-        return worst_health(statename, self.cluster.health[name].values())
+        by_host = self.cluster.health[name]
+        names = {host: each.state.name for host, each in by_host.items()}
+        return by_host.get(least_healthy_host(statename, names))
 
     def dismiss_notice(self) -> None:
         self.notice = ""

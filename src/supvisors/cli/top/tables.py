@@ -213,7 +213,7 @@ class ProcessRows(ViewTable[str]):
         state = state_span(status.state, status.expected_exit)
         remark = exit_text(facts)
         if (health := model.health_of(row)) is not None:
-            text = health_text(status.state.name, health)
+            text = health_text(status.state.name, health.state.name)
             state = (
                 f"{'✕' if health.state in FAILED_HEALTH else '◐'} {text.plain}",
                 str(text.style),
