@@ -59,7 +59,8 @@ def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
     Later values must be able to exceed them. Run IDs and restart counters have the same limit as
     timestamps, because that limit rises faster than they do.
     """
-    return is_plausible_timestamp(max(run.run_id, run.generation, run.round), wall_ns)
+    counters = (run.execution, run.health_restarts) if isinstance(run, Run) else ()
+    return is_plausible_timestamp(max(run.run_id, run.generation, run.round, *counters), wall_ns)
 
 
 def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> bool:
