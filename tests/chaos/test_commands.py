@@ -27,7 +27,11 @@ def test_only_the_selected_commands_are_generated() -> None:
 
 def test_the_workload_has_every_failure_strategy_and_every_kind_of_program() -> None:
     rules = configuration(HOSTS).programs
-    assert {rule.running_failure_strategy for rule in rules.values()} == set(RunningFailureStrategy)
+    # With these two, the first crash of a storm would end the cluster that the storm tests.
+    # tests/sim/placements.py and tests/live/test_placement.py cover them.
+    ending = {RunningFailureStrategy.SHUTDOWN, RunningFailureStrategy.RESTART}
+    running = {rule.running_failure_strategy for rule in rules.values()}
+    assert running == set(RunningFailureStrategy) - ending
     required = [rule for rule in rules.values() if rule.required]
     assert {rule.starting_failure_strategy for rule in required} == set(StartingFailureStrategy)
     assert {rule.single for rule in rules.values()} == {True, False}

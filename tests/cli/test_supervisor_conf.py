@@ -100,6 +100,7 @@ def test_reading_continues_after_each_error(tmp_path: Path) -> None:
     for word in ("'many'", "no.such:thing", "'soon'", "nowhere", "incomplete authentication"):
         assert any(word in line for line in words)
     assert reading.collected.options == {
+        "x": "1",  # options in [rpcinterface:supvisors] count as options of [supvisors]
         "event_port": "6001",
         "state_dir": str(tmp_path / "more"),
     }

@@ -47,7 +47,7 @@ def drained(hosts: Cluster) -> None:
     wait_copies(hosts, "ingest:validator", ["gamma"])
     begin = now()
     rpc = hosts.by_name["beta"].rpc().supvisors
-    stays = r"decoder_2: it keeps running on gamma .*alpha is not among the addresses in its rule"
+    stays = r"decoder_2: it keeps running on gamma .*alpha is not selected: # in its rule"
     with pytest.raises(Fault, match=stays):
         rpc.drain("gamma", True)
     wait_copies(hosts, "ingest:decoder_2", ["gamma"])

@@ -64,6 +64,9 @@ INFORMS: Final = [
     ),
     (Call("plan_start", (IDLE, "CONFIG"), f"what-if start {IDLE}"), "alpha"),
     (Call("plan_stop", ("app:base",), "what-if stop app:base"), "alpha"),
+    (Call("plan_start_all", (), "what-if start --all --json"), "orders"),
+    (Call("plan_stop_all", (), "what-if stop --all"), "app:base"),
+    (Call("plan_start_any", ("idle", "CONFIG"), "what-if start --any idle"), IDLE),
     (Call("plan_restart", ("app", "CONFIG"), "what-if restart app"), "app:base"),
     (Call("plan_rolling_restart", ("app:*", 1), "what-if restart app --rolling 1"), "app:base"),
     (Call("plan_drain", ("alpha",), "what-if drain alpha"), "app:base"),
@@ -298,6 +301,9 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: Cluster) -> None:
     tried_here.add("apply_rules")  # tests/live/test_rules_apply.py
     tried_here |= {"get_backup", "restore_backup"}  # tests/live/test_backup.py
     tried_here.add("recover_quorum")  # tests/live/test_recovery.py
+    # tests/live/test_member_commands.py
+    tried_here |= {"restart_sequence", "stop_all_applications"}
+    tried_here |= {"start_any_process", "change_log_level"}
     # tests/live/test_fleet.py
     methods -= {
         "get_versions",
