@@ -90,6 +90,11 @@ ALIASES: Final = {
     "start_any_process": Alias(
         "sstart_any_process", "<pattern> …", has_strategy=True, is_repeated=True
     ),
+    "start_any_process_args": Alias(
+        "sstart_any_process", "<pattern> [<arguments>]", has_strategy=True
+    ),
+    "test_start_application": Alias("splan_start", "<name>", has_strategy=True),
+    "test_start_process": Alias("splan_start", "<namespec>", has_strategy=True),
     "restart_sequence": Alias("srestart_sequence"),
     "loglevel": Alias("schange_log_level", "<level>"),
     "sreload": Alias("srestart"),

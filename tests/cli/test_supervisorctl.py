@@ -170,6 +170,12 @@ def test_invalid_arguments_are_rejected_with_the_usage(server: Server, line: str
     assert (status, server.calls) == (LSBInitExitStatuses.INVALID_ARGS, [])
 
 
+@pytest.mark.parametrize("action", ["start", "stop", "restart"])
+def test_a_plan_takes_the_name_as_an_argument(server: Server, action: str) -> None:
+    assert run(server, f"splan_{action} shop")[1] == LSBInitExitStatuses.SUCCESS
+    assert server.calls[0][:2] == (f"plan_{action}", "shop")
+
+
 @pytest.mark.parametrize("name", COMMANDS)
 def test_each_command_matches_its_method_signature_and_has_help(server: Server, name: str) -> None:
     command = COMMANDS[name]
@@ -359,6 +365,9 @@ CLASSIC = supvisorsctl.make_supvisors_controller_plugin
             "start_any_process 0 ^a b$",
             "sstart_any_process --strategy=0 ^a; sstart_any_process --strategy=0 b$",
         ),
+        ("start_any_process_args 0 ^a -x y", "sstart_any_process --strategy=0 ^a -x y"),
+        ("test_start_application LOCAL a", "splan_start --strategy=LOCAL a"),
+        ("test_start_process CONFIG g:a", "splan_start --strategy=CONFIG g:a"),
         ("restart_sequence", "srestart_sequence"),
         ("loglevel debug", "schange_log_level debug"),
         ("sreload", "srestart"),

@@ -95,14 +95,14 @@ COMMANDS = {
         "get_board", "Show the master, running starts and stops, conflicts and warnings."
     ),
     "swarnings": Command("get_warnings", "Show the current warnings."),
-    "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
-    "splan_stop": Command("plan_stop", "Show what a stop would do.", "name"),
+    "splan_start": Command("plan_start", "Show what a start would do.", "target strategy"),
+    "splan_stop": Command("plan_stop", "Show what a stop would do.", "target"),
     "splan_start_all": Command("plan_start_all", "Show what starting all applications would do."),
     "splan_stop_all": Command("plan_stop_all", "Show what stopping all applications would do."),
     "splan_start_any": Command(
         "plan_start_any", "Show which matching process would start.", "pattern strategy"
     ),
-    "splan_restart": Command("plan_restart", "Show what a restart would do.", "name strategy"),
+    "splan_restart": Command("plan_restart", "Show what a restart would do.", "target strategy"),
     "splan_rolling_restart": Command(
         "plan_rolling_restart", "Show what a rolling restart would do.", "namespec at_a_time"
     ),
