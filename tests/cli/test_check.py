@@ -361,7 +361,7 @@ def test_warns_about_rules_for_unknown_applications_and_programs(tmp_path: Path)
     )
     assert [line for _, line in rules_findings(tmp_path, rules)][:3] == [
         "rules.xml:2: application shops: this host's Supervisor configuration has no group or "
-        "program with this name. If you meant shop, correct the spelling. Ignore this if it "
+        "program with this name. Use one of the groups without a rule: db. Ignore this if it "
         "exists only on other hosts.",
         "rules.xml:3: application shop, start_sequence = '1': none of its programs has a "
         "start_sequence, so none starts automatically. Give its programs a start_sequence above "

@@ -166,7 +166,7 @@ def test_a_classic_option_with_another_effect_gets_a_warning(
         ("supvisors_list = 127.0.0.1, 127.0.0.2", ["several entries", "identifier"]),
         ("supvisors_list = <a>127.0.0.1:9002:7000, <b>127.0.0.1:9001:7002", ["both use port"]),
         (f"{THREE}address_list = 127.0.0.1", ["also sets address_list"]),
-        (f"core_identifiers = a, @SERVER\n{THREE}", ["@SERVER is not in"]),
+        (f"core_identifiers = a, @SERVER\n{THREE}", ["@SERVER is not in", "stereotypes"]),
         (f"core = a\ndirectors = b, c\n{THREE}", ["a is not a director"]),
         (f"quorum = 2\ncore = a\n{THREE}", ["hosts in core"]),
         ("inactivity_ticks = 200", ["1000 s", "tick_period = 5"]),

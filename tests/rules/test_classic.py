@@ -147,6 +147,7 @@ def test_models_and_aliases_are_looked_up_in_the_referring_file_first() -> None:
         ("a.xml", "model m"),
         ("a.xml", "alias here"),
     ]
+    assert "call this one here~1" in found[1].problem
     assert parse_rules(rules.text, FILE, None)[0].digest == rules.digest
     assert [(each.file, each.line) for each in lint_rules(rules, {"a": ["x"]}, {}, None)] == [
         ("b.xml", 2),

@@ -49,7 +49,8 @@ MISFITS = {
     ],
     '<program pattern="web"/>\n<program pattern="web_"/>': [
         "3: application shop, program pattern web: this rule is never used, because every "
-        "matching process has a more specific rule. Remove the rule, or correct its pattern."
+        "matching process on this host has a more specific rule. Remove the rule, or correct its "
+        "pattern. Ignore this if it applies to processes on other hosts."
     ],
     f"\n{RANK}<program name='db'/>": [
         "2: application shop, start_sequence = '1': none of its programs has a start_sequence, "
@@ -95,6 +96,13 @@ def test_warns_about_an_application_pattern_that_matches_no_group() -> None:
     text = '<root><application pattern="^sh"/>\n<application pattern="^x"/></root>'
     (warning,) = lint_warnings(text, shop=[])
     assert warning.startswith("2: application pattern ^x: no group on this host matches")
+
+
+def test_a_group_with_its_own_rule_is_not_suggested_for_another_rule() -> None:
+    text = '<root><application pattern="plant_srv_"/><application pattern="plant_gui_"/></root>'
+    (warning,) = lint_warnings(text, plant_srv_1=[])
+    assert "plant_srv_1" not in warning
+    assert "Correct or remove the rule" in warning
 
 
 def test_warns_about_an_unknown_application() -> None:

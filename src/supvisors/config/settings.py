@@ -322,7 +322,8 @@ def _check_core(reader: SectionReader, values: Mapping[str, Any]) -> None:
     if unknown := [name for name in core if name not in names]:
         known = ", ".join(names) or "no hosts"
         problem = f"{', '.join(unknown)} is not in address_list, which contains {known}"
-        reader.add_error("core", problem, "Use the names of those hosts, or remove this option")
+        hint = "List hosts by their names, not by labels or stereotypes, or remove this option"
+        reader.add_error("core", problem, hint)
     elif others := [name for name in core if directors and name not in directors]:
         problem = f"{', '.join(others)} is not a director; the directors are {', '.join(directors)}"
         reader.add_error("core", problem, "Add these hosts to directors, or remove them from core")

@@ -30,14 +30,17 @@ def lint_rules(
         hosts: the names of all hosts, or None if they are unknown.
     """
     diagnostics = Diagnostics(rules.file)
+    unmanaged = [group for group in processes if rules.application_of(group) is None]
     for managed in rules.declared:
         groups = [group for group in processes if rules.application_of(group) is managed]
         if not groups:
             problem = "this host's Supervisor configuration has no group or program with this name"
             if managed.is_pattern:
                 problem = "no group on this host matches this rule and has no more specific one"
-            hint = name_hint(managed.name, processes, "groups") + _ELSEWHERE
-            diagnostics.add_warning(managed.line, managed.path, problem, hint)
+            hint = "Correct or remove the rule"
+            if unmanaged:
+                hint = name_hint(managed.name, unmanaged, "groups without a rule")
+            diagnostics.add_warning(managed.line, managed.path, problem, hint + _ELSEWHERE)
             continue
         names = list(dict.fromkeys(name for group in groups for name in processes[group]))
         _check_programs(managed, names, diagnostics)
@@ -101,11 +104,14 @@ def _check_programs(
             diagnostics.add_warning(program.line, program.path, problem, hint)
         elif program not in applicable.values():
             problem = (
-                "this rule is never used, because every matching process has a more specific rule"
+                "this rule is never used, because every matching process on this host has a more "
+                "specific rule"
             )
-            diagnostics.add_warning(
-                program.line, program.path, problem, "Remove the rule, or correct its pattern"
+            hint = (
+                "Remove the rule, or correct its pattern. Ignore this if it applies to processes "
+                "on other hosts"
             )
+            diagnostics.add_warning(program.line, program.path, problem, hint)
 
 
 def _check_indexes(

@@ -93,15 +93,16 @@ def _separate_names(roots: Mapping[str, Node], tag: str, diagnostics: Diagnostic
             name = node.get("name")
             if last_file[name] == file:
                 continue
+            candidates = (f"{name}~{index}" + "~" * extra for extra in itertools.count())
+            renamed[name] = next(each for each in candidates if each not in last_file)
             problem = (
                 f"{last_file[name]} also defines this {tag}. Each of the two files uses its own "
-                "definition, and other files use that of the last file"
+                "definition, and other files use that of the last file. Further messages call "
+                f"this one {renamed[name]}"
             )
             diagnostics.add_warning(
                 line_of(node, file), classic.path_of(node), problem, "Rename or remove one of them"
             )
-            candidates = (f"{name}~{index}" + "~" * extra for extra in itertools.count())
-            renamed[name] = next(each for each in candidates if each not in last_file)
             node.set("name", renamed[name])
         if not renamed:
             continue
