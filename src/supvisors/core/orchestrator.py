@@ -102,14 +102,14 @@ class Orchestrator:
         self.rules = rules
         self.desired = DesiredStates(shared, self._table, policy.extra_args)
         self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
-        self._instructions = HostInstructions(
-            shared, coordinator, self.desired, lambda: rules.digest
-        )
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
         self._leases = HostLeases(shared, coordinator, self._hosts)
         hosts = self._hosts.by_name
         self.slots = Slots(
             shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
+        )
+        self._instructions = HostInstructions(
+            shared, coordinator, self.desired, lambda: rules.digest, self.slots.is_allowed
         )
         self.reconciler = Reconciler(shared, self._table, self._hosts, self.slots)
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.reconciler)
@@ -425,6 +425,7 @@ class Orchestrator:
                     self.slots.forget_labels(address)
                 self.reconciler.mark_host(address.name)
         for namespec in self.slots.take_shifted():
+            self.desired.affected.add(namespec)
             self.reconciler.mark_program(namespec)
         self._hosts.introduce_from_table(changed)
         if self._has_taken_over and self._table.is_writable:

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.model import ProcessInfo, ProcessRule, RunningFailureStrategy
+import pytest
+
+from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, RunningFailureStrategy
+from supvisors.runs import Origin
+from tests.core.desired import Parts
+from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, S
 
 WEB = "shop:web"
@@ -96,3 +101,31 @@ def test_the_index_that_a_member_reports_does_not_move_a_process_off_another_hos
     numbered(it, "gamma", "disk_0", 1)
     it.ask_master("start_process", "shop:disk_0")
     assert it.execute_all() == ["start shop:disk_0 at alpha"]
+
+
+def shuts_down(*addresses: str) -> ProcessRule:
+    return replace(rule(*addresses), running_failure_strategy=RunningFailureStrategy.SHUTDOWN)
+
+
+def test_shutdown_overrides_autorestart_once_a_change_of_labels_selects_the_host() -> None:
+    it = ManagedCluster({"shop:web_1": replace(shuts_down("#", "@gpu", "alpha"), start_sequence=0)})
+    set_labels(it, "beta", "gpu")
+    set_labels(it, "gamma", "gpu")
+    assert not it.taps["alpha"].runs.instruction("shop:web_1").reports_crashes
+    set_labels(it, "gamma")
+    assert it.taps["alpha"].runs.instruction("shop:web_1").reports_crashes
+
+
+@pytest.mark.parametrize("origin", Origin)
+def test_on_a_member_shutdown_overrides_autorestart_only_for_the_masters_start(
+    origin: Origin,
+) -> None:
+    member = Parts("member")
+    member.processes.reread(FixedRules({WEB: shuts_down("#")}, {"shop": ApplicationRule()}))
+    member.install("member", WEB)
+    member.elect("alpha")
+    member.run_iteration()
+    member.report("member", WEB, origin)
+    instruction = member.instruction(WEB)
+    assert instruction is not None
+    assert instruction.reports_crashes == (origin is Origin.MASTER)

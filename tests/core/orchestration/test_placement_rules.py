@@ -182,6 +182,15 @@ def test_a_crash_ends_the_cluster_in_spite_of_autorestart(strategy: str, state: 
     assert cluster.done[-1].cause == f"{strategy}: {DB} failed on alpha"
 
 
+def test_a_program_keeps_its_autorestart_on_a_host_that_its_index_does_not_select() -> None:
+    rule = ProcessRule(addresses=("#",), running_failure_strategy=RunningFailureStrategy.SHUTDOWN)
+    names = ("shop:disk_0", "shop:disk_1")
+    cluster = ManagedCluster(dict.fromkeys(names, rule))
+    cluster.run_for(2)
+    runs = cluster.taps["alpha"].runs
+    assert [runs.instruction(name).reports_crashes for name in names] == [True, False]
+
+
 @pytest.mark.parametrize(("age_s", "state"), [(590, "OPERATION"), (610, "RESTARTING")])
 def test_restart_acts_at_most_once_in_ten_minutes(age_s: int, state: str) -> None:
     cluster = with_strategies(RunningFailureStrategy.RESTART, RunningFailureStrategy.CONTINUE)

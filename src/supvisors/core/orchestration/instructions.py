@@ -22,7 +22,7 @@ from supvisors.core.records import Cause
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.model import CheckKind, ProcessRule, RunningFailureStrategy
-from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Run, RunCommand
+from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Origin, Run, RunCommand
 
 #: The group of the agent's own program, without which nothing could end a stop again.
 AGENT_GROUP: Final = "supvisors"
@@ -60,7 +60,9 @@ class HostInstructions:
         coordinator: Coordinator,
         desired: DesiredStates,
         rules_digest: Callable[[], str] = lambda: "",
+        is_allowed: Callable[[str, str], bool] = lambda _namespec, _host: True,
     ) -> None:
+        self._is_allowed = is_allowed
         self._rules_digest = rules_digest
         self._local = shared.addresses.local
         self._labels = shared.labels
@@ -208,6 +210,8 @@ class HostInstructions:
         is_excluded = not rule.lists(self._local.name, self._labels)
         strategy = rule.running_failure_strategy
         ends_cluster = strategy in CLUSTER_STRATEGIES and not is_excluded
+        if ends_cluster and rule.is_by_index:
+            ends_cluster = self._is_selected(namespec)
         reports_crashes = (
             (strategy in _APPLICATION_STRATEGIES or ends_cluster)
             and not rule.wait_exit
@@ -219,6 +223,16 @@ class HostInstructions:
             self_fence_s=rule.self_fence,
             is_excluded=is_excluded,
         )
+
+    def _is_selected(self, namespec: str) -> bool:
+        """Return whether `#` or `@` selects this host for a program.
+
+        A member does not know the other hosts, but only the selected host gets a start command.
+        """
+        if not self._directors.is_member:
+            return self._is_allowed(namespec, self._local.name)
+        report = self._reports.of_host(self._local.name).get(namespec)
+        return report is None or report.run is None or report.run.origin is Origin.MASTER
 
     # --- stopping without a master ---------------------------------------------------------
 

@@ -283,9 +283,10 @@ class Slots:
     def _replica_candidates(self, namespec: str, host: str) -> tuple[str, ...]:
         process = self._processes.find(namespec)
         has_it = process is not None and self._addresses.get(host) in process.infos
-        return (host,) if has_it and self._is_allowed(namespec, host) else ()
+        return (host,) if has_it and self.is_allowed(namespec, host) else ()
 
-    def _is_allowed(self, namespec: str, host: str) -> bool:
+    def is_allowed(self, namespec: str, host: str) -> bool:
+        """Return whether a program's rule allows a host, after `#` or `@` has selected one."""
         rule = self._processes.program_rule(namespec)
         if rule.is_by_index:
             return host in self._all(namespec)
@@ -297,7 +298,7 @@ class Slots:
         A member's reports are used only if a rule allows the program on that member, or did so when
         a run began there whose end has not been reported.
         """
-        if self._directors.is_trusted(host) or self._is_allowed(namespec, host):
+        if self._directors.is_trusted(host) or self.is_allowed(namespec, host):
             return True
         assignment = self.assignment(self.key_at(namespec, host))
         runs = (assignment.run, *assignment.others) if assignment is not None else ()
