@@ -6,6 +6,8 @@ matcher backtracks, so both the form of a pattern and the length of a name are l
 
 from __future__ import annotations
 
+import bisect
+import math
 import re
 import warnings
 from dataclasses import dataclass
@@ -24,6 +26,12 @@ CHOICES_MAX: Final = 1_000
 #: multiplies the worst matching time by the length of the name.
 NAME_LENGTHS_MAX: Final = (1_000, 1_000, 255, 100)
 REPETITIONS_MAX: Final = len(NAME_LENGTHS_MAX) - 1
+#: The most steps for one name, which the plainest pattern with three repetitions needs.
+_STEPS_MAX: Final = math.comb(NAME_LENGTHS_MAX[-1] + 4, 4)
+#: A step stands for one attempt to match this many tokens.
+_TOKENS_PER_STEP: Final = 20
+#: A pattern is rejected if it could need more steps for a name of this length.
+NAME_LENGTH_MIN: Final = 64
 HINT: Final = (
     "Use a Python regular expression without backreferences or repeated groups, and with at most "
     rf"{REPETITIONS_MAX} of *, + and {{, for example: ^web_\d+$"
@@ -78,18 +86,18 @@ def compile_pattern(text: str) -> Pattern:
             regex = re.compile(text)
     except (re.error, ValueError, OverflowError, RecursionError) as error:
         raise PatternError(f"not a valid regular expression ({error})") from error
-    if reason := _why_slow(text):
+    tokens = [token for token in _TOKEN.findall(text) if not token.startswith("(?#")]
+    if reason := _why_slow(text, tokens):
         raise PatternError(f"matching could be too slow, because the regular expression {reason}")
-    return Pattern(regex, NAME_LENGTHS_MAX[_repetitions(text)])
+    return Pattern(regex, _name_length_max(text, tokens))
 
 
 def _repetitions(text: str) -> int:
     return sum(map(text.count, "*+{"))
 
 
-def _why_slow(text: str) -> str:
+def _why_slow(text: str, tokens: list[str]) -> str:
     """Return why matching a valid regular expression could take too long, or ''."""
-    tokens = [token for token in _TOKEN.findall(text) if not token.startswith("(?#")]
     for previous, token in zip(["", *tokens], tokens, strict=False):
         if _BACKREFERENCE.fullmatch(token):
             return "has a backreference"
@@ -99,13 +107,29 @@ def _why_slow(text: str) -> str:
             return "uses the flag x, which can hide a repeated group"
     if _repetitions(text) > REPETITIONS_MAX:
         return f"has more than {REPETITIONS_MAX} of *, + and {{"
-    if _choices(tokens) > CHOICES_MAX:
+    if sum(_choices(tokens)) > CHOICES_MAX:
         return f"has more than {CHOICES_MAX} combinations of alternatives and optional parts"
+    if _name_length_max(text, tokens) < NAME_LENGTH_MIN:
+        return "is too complex for its number of *, + and {; begin it with ^, or split it"
     return ""
 
 
-def _choices(tokens: list[str]) -> int:
-    """Return an upper bound for the number of ways through the `|` and `?` of an expression."""
+def _name_length_max(text: str, tokens: list[str]) -> int:
+    """Return the length of the longest name that an expression matches within `_STEPS_MAX`.
+
+    In the worst case, the matcher tries every choice for every way to divide the name among the
+    repetitions and the text before the match.
+    """
+    choices = _choices(tokens)
+    is_anchored = tokens[:1] == ["^"] and len(choices) == 1
+    parts = _repetitions(text) + (not is_anchored)
+    weight = sum(choices) * math.ceil(len(tokens) / _TOKENS_PER_STEP)
+    lengths = range(1, NAME_LENGTHS_MAX[_repetitions(text)] + 1)
+    return bisect.bisect(lengths, _STEPS_MAX, key=lambda n: weight * math.comb(n + parts, parts))
+
+
+def _choices(tokens: list[str]) -> list[int]:
+    """Return the most ways through the `|` and `?` of each top-level alternative."""
     # For each open group, the number of ways through each of its alternatives so far.
     groups = [[1]]
     for token in tokens:
@@ -118,4 +142,4 @@ def _choices(tokens: list[str]) -> int:
             groups[-1].append(1)
         elif token[0] == "?":
             groups[-1][-1] *= 2
-    return sum(groups[0])
+    return groups[0]

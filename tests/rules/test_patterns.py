@@ -30,6 +30,9 @@ from tests.rules.harness import book, errors_of, in_application
         ("a*b+c{2}d*", "more than 3"),
         ("a?" * 30 + "a" * 30, "combinations"),
         ("(a|a)" * 30 + "b", "combinations"),
+        (r"\w*\w*\w*" + r"\w?" * 9 + r"\d", "too complex"),
+        (r"^x|\w*\w*\w*" + r"\w?" * 3 + r"\d", "too complex"),
+        (r"\w*\w*\w*" + r"\B" * 400 + r"\d", "too complex"),
     ],
     ids=lambda value: value[:20],
 )
@@ -59,6 +62,33 @@ def test_the_slowest_patterns_are_fast_on_names_of_any_length() -> None:
         assert not any(compile_pattern(text).matches("a" * n) for n in (100, 255, 1000))
     assert time.process_time() - began_s < 2
     assert compile_pattern(r"\w*\w*\w*\d").matches_whole("a" * 99 + "1")
+
+
+@pytest.mark.parametrize(
+    ("text", "length"),
+    [
+        (r"\w*\w*\w*", 100),
+        (r"\w*\w*\w*\w?\w?", 69),
+        (r"^\w*\w*\w*\w?\w?", 100),
+        (r"\w*" + r"\w?" * 9, 132),
+    ],
+)
+def test_optional_parts_shorten_the_longest_name_that_can_match(text: str, length: int) -> None:
+    pattern = compile_pattern(text)
+    assert (pattern.matches("a" * length), pattern.matches("a" * (length + 1))) == (True, False)
+
+
+@pytest.mark.parametrize(
+    "elements",
+    [
+        '<application pattern="("/>',
+        '<application name="db"><program pattern="(a+)+"/></application>',
+    ],
+)
+def test_an_invalid_pattern_is_reported_although_requires_looks_up_a_name(elements: str) -> None:
+    dependent = '<application name="shop"><requires>db:main</requires></application>'
+    (error,) = errors_of(f"<root>{elements}{dependent}</root>")
+    assert "regular expression" in error
 
 
 @pytest.mark.parametrize(

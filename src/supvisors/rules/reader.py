@@ -39,7 +39,8 @@ class Declaration:
     """The values written in one `<application>`, `<program>` or `<model>` element.
 
     Attributes:
-        name: the `name` attribute, or the `pattern` attribute if `is_pattern` is true.
+        name: the `name` attribute, or the `pattern` attribute if `is_pattern` is true. An invalid
+            pattern counts as a name, so that the remaining checks can still look up rules.
         path, line: the location of the element, for messages.
         values: the parsed value of each child element, by field name.
         lines: the line of each child element, by field name.
@@ -215,7 +216,8 @@ class _Reader:
                 value = self._addresses(child, own, value)
             if value is not None:
                 values[key] = value
-        return Declaration(name, "pattern" in element.attributes, path, element.line, values, lines)
+        is_pattern = "pattern" in element.attributes and _is_valid_pattern(name)
+        return Declaration(name, is_pattern, path, element.line, values, lines)
 
     def _addresses(self, element: Element, path: str, words: Sequence[str]) -> Addresses:
         self._check_addresses(element, path, words)
@@ -278,6 +280,14 @@ class _Reader:
         self.diagnostics.add_error(
             line, path, f"this is defined twice{where}", "Remove one of them"
         )
+
+
+def _is_valid_pattern(text: str) -> bool:
+    try:
+        patterns.compile_pattern(text)
+    except patterns.PatternError:
+        return False
+    return True
 
 
 def _misplaced_hint(name: str, known: Sequence[str], what: str) -> str:
