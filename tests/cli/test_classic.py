@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.cli.commands.migrate import migrate
 from supvisors.cli.conf.event_port import configured_event_port
 from supvisors.cli.conf.section import configured_settings
 from supvisors.cli.conf.supervisor_conf import read
@@ -208,6 +209,39 @@ def test_migrate_prints_an_equivalent_section_and_writes_no_file() -> None:
     for fact in ("supvisors keys init", "no password", "stats_histo", "disable", "quorum"):
         assert fact in done.stderr
     assert load(done.stdout) == (replace(before, host_aliases=()), [])
+
+
+def write_classic_rules(identifiers: str) -> Path:
+    """Write two rules files, of which the second uses `identifiers`, and their configuration."""
+    Path("a.xml").write_text('<root><alias name="back">c, gpu</alias></root>')
+    Path("b.xml").write_text(
+        f'<root><model name="m"><identifiers>{identifiers}</identifiers></model></root>'
+    )
+    return classic_conf(f"{THREE}rules_files = *.xml\n")
+
+
+def test_migrate_knows_the_aliases_and_identifiers_of_the_other_rules_files(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    conf = str(write_classic_rules("back"))
+    migrate(conf, rules="b.xml")
+    printed = capsys.readouterr()
+    assert ("<addresses>back<" in printed.out, printed.err) == (True, "")
+    migrate(conf, rules="a.xml")
+    assert ">c, @gpu<" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("identifiers", "has_step"), [("127.0.0.1:9001", True), ("a", False)])
+def test_migrate_asks_to_convert_rules_that_depend_on_supvisors_list(
+    identifiers: str, has_step: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    migrate(str(write_classic_rules(identifiers)))
+    assert ("supvisors migrate --rules" in capsys.readouterr().err) == has_step
+
+
+def test_core_identifiers_ignore_the_case_of_a_host() -> None:
+    options = "supvisors_list = <a>Far:9001, <b>127.0.0.1\ncore_identifiers = Far:9001\n"
+    assert load(options)[0].core == ("a",)
 
 
 def test_migrate_fails_and_lists_the_fix_if_an_option_has_no_equivalent() -> None:

@@ -117,6 +117,48 @@ def test_host_and_port_name_an_entry_of_supvisors_list() -> None:
     assert parse_rules(rules.text, FILE, None)[0].digest == rules.digest
 
 
+def test_an_invalid_list_of_identifiers_is_reported_as_it_is_written() -> None:
+    (error,) = errors_of(in_program("<identifiers>gpu, alpha beta</identifiers>"))
+    assert "identifiers = 'gpu, alpha beta': a comma is missing" in error
+
+
+def test_a_misplaced_element_in_programs_is_named_and_hides_no_error() -> None:
+    misplaced, invalid = errors_of(
+        '<root><application name="shop"><programs>\n<start_sequence>1</start_sequence>\n'
+        '<program name="db"><required>yes</required></program></programs></application></root>'
+    )
+    assert misplaced.startswith("2: application shop, programs, start_sequence = '1'")
+    assert invalid.startswith("3: application shop, program db, required = 'yes'")
+
+
+HOSTS = "<alpha>192.0.2.1, <beta>192.0.2.2, <gamma>192.0.2.3"
+NATS = "nats://127.0.0.1:4222"
+
+
+def parse_on_beta(options: dict[str, str]) -> tuple[tuple[str, ...], list[str]]:
+    """Return the addresses and the warnings for `gamma, gpu` on a host that is no director."""
+    settings = parse({**options, "directors": "alpha"}, identifier="beta")[0]
+    data = in_program("<identifiers>gamma, gpu</identifiers>").encode()
+    rules, found = parse_files({FILE: data}, settings.rule_names, settings)
+    return rules.process("shop", "web").addresses, [each.problem for each in found]
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"cluster": "star", "address_list": HOSTS}, {"cluster": NATS, "supvisors_list": HOSTS}],
+)
+def test_a_member_that_lists_all_hosts_treats_an_unknown_identifier_as_a_label(
+    options: dict[str, str],
+) -> None:
+    assert parse_on_beta(options)[0] == ("gamma", "@gpu")
+
+
+def test_a_member_that_does_not_list_all_hosts_warns_about_unknown_identifiers() -> None:
+    addresses, found = parse_on_beta({"cluster": "star", "address_list": HOSTS.rpartition(",")[0]})
+    assert addresses == ("gamma", "gpu")
+    assert ["treated as a host" in each for each in found] == [True, True]
+
+
 # --- several files -------------------------------------------------------------------------
 
 
@@ -162,6 +204,14 @@ def test_application_in_two_files_is_an_error() -> None:
         "b.xml:2: application shop: this is defined twice (first in a.xml, line 2). Remove one of "
         "them."
     )
+
+
+def test_a_file_that_is_not_xml_hides_no_error_in_the_other_files() -> None:
+    invalid = rules_file("b").replace(b"<reference>", b"<required>yes</required><reference>")
+    with pytest.raises(ConfigError) as caught:
+        parse_files({"a.xml": rules_file("a", "alpha")[:-1], "b.xml": invalid}, ADDRESSES)
+    found = [(each.file, each.value) for each in caught.value.problems]
+    assert found == [("a.xml", ""), ("b.xml", "yes")], "a.xml defines the model and the alias"
 
 
 def test_each_glob_must_match_a_file(tmp_path: Path) -> None:

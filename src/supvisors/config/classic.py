@@ -248,7 +248,7 @@ class Translation:
             self.options["labels"] = ", ".join(labels)
         for name in CLASSIC_NAMES["core"]:
             if items := _items(self._classic.get(name, "")):
-                names = (each for item in items for each in self.aliases.get(item, (item,)))
+                names = (each for item in items for each in self._names_of(item))
                 self.options["core"] = ", ".join(dict.fromkeys(names))
         if "stats_enabled" in self._classic:
             try:
@@ -260,6 +260,11 @@ class Translation:
             except ValueError:
                 hint = "Use true, false, ALL, HOST, PROCESS or OFF"
                 self._error("stats_enabled", "not one of the allowed values", hint)
+
+    def _names_of(self, identifier: str) -> tuple[str, ...]:
+        """Return the names of the entries that a name, a `host` or a `host:port` refers to."""
+        is_name = any(identifier in names for names in self.aliases.values())
+        return (identifier,) if is_name else self.aliases.get(identifier.lower(), (identifier,))
 
     def _translate_ticks(self) -> None:
         text = self.options.get("inactivity_ticks", "").strip()

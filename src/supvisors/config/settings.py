@@ -146,6 +146,15 @@ class Settings:
         return list(dict.fromkeys([*(entry.name for entry in self.addresses), *self.removed]))
 
     @property
+    def lists_all_hosts(self) -> bool:
+        """Whether the configuration is meant to list every host, even if it does not have to.
+
+        `supvisors_list` always does. A member of a star has no other reason to list other members.
+        """
+        is_star = self.topology is Topology.STAR
+        return bool(self.host_aliases) or (is_star and self.addresses != self.known)
+
+    @property
     def is_open(self) -> bool:
         """Whether there are several networked hosts and each may send commands to all others."""
         return not self.directors and sum(map(leaves_loopback, self.addresses)) > 1

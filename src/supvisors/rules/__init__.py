@@ -106,12 +106,22 @@ def parse_files(
     """
     # Imported here, so that an agent without rules does not load the XML parser.
     from supvisors.rules import reader, rule_set
-    from supvisors.rules.resolve import resolve
+    from supvisors.rules.resolve import check_references, resolve
 
     name = ", ".join(files)
     diagnostics = Diagnostics(name)
-    combined = rule_set.combine(files, addresses, settings, diagnostics)
-    rules = resolve(reader.read(combined.root, addresses, diagnostics), name, diagnostics)
+    try:
+        combined = rule_set.combine(files, addresses, settings, diagnostics)
+    except ConfigError as error:
+        broken = {problem.file for problem in error.problems}
+        if others := {file: data for file, data in files.items() if file not in broken}:
+            # A broken file may define models and aliases, so unknown names are not errors here.
+            root = rule_set.combine(others, None, None, diagnostics).root
+            resolve(reader.read(root, None, diagnostics), name, diagnostics)
+        raise ConfigError(in_file_order((*error.problems, *diagnostics.problems))) from error
+    declarations = reader.read(combined.root, addresses, diagnostics)
+    check_references(declarations, diagnostics)
+    rules = resolve(declarations, name, diagnostics)
     if not diagnostics.problems:
         # The reader should find every schema violation, and has better messages. The schema is
         # authoritative, though, so report anything that the reader has missed.

@@ -12,7 +12,7 @@ from supvisors.config import Settings
 from supvisors.rules.addresses import expand, is_name
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.document import Node, entries_of, line_of, set_text, text_of
-from supvisors.rules.table import BOOLEAN_DIGITS, DISTRIBUTED, SEQUENCE
+from supvisors.rules.table import ADDRESS_LIST, BOOLEAN_DIGITS, DISTRIBUTED, SEQUENCE
 
 
 def path_of(node: Node) -> str:
@@ -46,13 +46,20 @@ def reject_old_stop_sequence(root: Node, file: str, diagnostics: Diagnostics) ->
         )
 
 
-def rewrite_programs(root: Node) -> None:
+def rewrite_programs(root: Node, file: str, diagnostics: Diagnostics) -> None:
     """Remove `<programs>` around programs, and turn `<pattern>` into `<program pattern>`."""
     for wrapper in root.findall("application/programs"):
-        # The reader reports a wrapper with any other content.
-        has_others = wrapper.xpath("@* | *[not(self::program or self::pattern)]")
-        if not has_others and not text_of(wrapper):
-            _unwrap(wrapper)
+        problem = "<programs> can contain only <program> elements"
+        for value in filter(None, (text_of(wrapper), *map("=".join, wrapper.items()))):
+            line = line_of(wrapper, file)
+            diagnostics.add_error(line, path_of(wrapper), problem, "Remove the rest", value)
+        for node in wrapper.xpath("*[not(self::program or self::pattern)]"):
+            hint = "Move this element to the <application> or to a <program>, or remove it"
+            diagnostics.add_error(line_of(node, file), path_of(node), problem, hint, text_of(node))
+            wrapper.remove(node)
+        if text_of(wrapper):
+            set_text(wrapper, "")
+        _unwrap(wrapper)
     for node in root.findall("application/pattern"):
         node.tag = "program"
         if "name" in node.attrib and "pattern" not in node.attrib:
@@ -99,12 +106,16 @@ def rewrite_hosts(
 
     Args:
         roots: the files of one rule set, by name.
-        addresses: the host names, or None if any name can be a host's.
+        addresses: the host names, or None if any name can be a host's. The hosts in `settings`
+            then decide what is a label, if they are all the hosts.
 
     Returns:
         whether anything was replaced.
     """
     host_aliases = dict(settings.host_aliases) if settings is not None else {}
+    is_complete = addresses is not None or (settings is not None and settings.lists_all_hosts)
+    if addresses is None:
+        addresses = [entry.name for entry in settings.addresses] if settings is not None else []
     aliases = {node.get("name"): entries_of(node) for _, node in _find(roots, "alias")}
     is_classic = any(_find(roots, "identifiers"))
     written = [entry for _, node in _find(roots, "addresses") for entry in entries_of(node)]
@@ -112,20 +123,21 @@ def rewrite_hosts(
     strict = set(expand(written, aliases))
     has_changed = False
     for file, node in _find(roots, "alias", "addresses", "identifiers"):
-        before = entries_of(node)
+        try:
+            before = list(ADDRESS_LIST.kind.read(text_of(node)))
+        except ValueError:
+            continue  # the reader reports the list as it is written
         after: list[str] = []
         for entry in before:
-            if not is_name(entry) or entry in (addresses or ()) or entry in aliases:
+            may_be_label = node.tag == "identifiers" or (is_classic and entry not in strict)
+            if not is_name(entry) or entry in addresses or entry in aliases:
                 after.append(entry)
             elif entry.lower() in host_aliases:
                 after += host_aliases[entry.lower()]
-            elif addresses is not None and (
-                node.tag == "identifiers" or (is_classic and entry not in strict)
-            ):
-                after.append(f"@{entry}")
-                problem = f"{entry} is neither a host nor an alias, so it is treated as a label"
-                hint = name_hint(entry, (*addresses, *filter(None, aliases)), "known names")
-                hint += f". If it is a label, write @{entry}"
+            elif may_be_label and (is_complete or settings is not None):
+                after.append(f"@{entry}" if is_complete else entry)
+                known = (*addresses, *filter(None, aliases))
+                problem, hint = _unknown_name_warning(entry, known, is_label=is_complete)
                 diagnostics.add_warning(
                     line_of(node, file), path_of(node), problem, hint, text_of(node)
                 )
@@ -135,6 +147,19 @@ def rewrite_hosts(
             set_text(node, ", ".join(after))
             has_changed = True
     return has_changed
+
+
+def _unknown_name_warning(entry: str, known: Sequence[str], *, is_label: bool) -> tuple[str, str]:
+    """Return the problem and the hint for an unknown name in `<identifiers>`."""
+    if is_label:
+        return (
+            f"{entry} is neither a host nor an alias, so it is treated as a label",
+            f"{name_hint(entry, known, 'known names')}. If it is a label, write @{entry}",
+        )
+    return (
+        f"this host does not know all hosts of the cluster, so {entry} is treated as a host",
+        f"If it is a label, write @{entry}. Otherwise rename <identifiers> to <addresses>",
+    )
 
 
 def _find(roots: Mapping[str, Node], *tags: str) -> Iterator[tuple[str, Node]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from supvisors.config import ConfigError, ConfigProblem, Settings
@@ -31,6 +32,7 @@ def migrate_rules(
     settings: Settings | None,
     *,
     is_lowest_first: bool,
+    others: Mapping[str, bytes] = {},
 ) -> Migration:
     """Convert a file, keeping its comments and its layout.
 
@@ -39,9 +41,10 @@ def migrate_rules(
     Args:
         settings: supplies the host names; None to leave the names in the file as they are.
         is_lowest_first: reverse the stop sequences, even if the file has no `<pattern>` element.
+        others: the other files of the same set, by name. Their aliases are not labels.
 
     Raises:
-        ConfigError: the file is not XML, or a value that must be converted is invalid.
+        ConfigError: a file is not XML, or a value that must be converted is invalid.
     """
     root = document.parse_root(data, file)
     diagnostics = Diagnostics(file)
@@ -54,15 +57,17 @@ def migrate_rules(
             except ValueError as error:
                 line = document.line_of(node, file)
                 diagnostics.add_error(line, classic.path_of(node), str(error), row.hint, text)
+    classic.rewrite_programs(root, file, diagnostics)
     if diagnostics.problems:
         raise ConfigError(tuple(diagnostics.problems))
-    classic.rewrite_programs(root)
     addresses = settings.rule_names if settings is not None else None
-    has_unchecked_hosts = addresses is None and root.find(".//identifiers") is not None
-    classic.rewrite_hosts({file: root}, addresses, settings, diagnostics)
+    has_unchecked_hosts = settings is None and root.find(".//identifiers") is not None
+    roots = {name: document.parse_root(other, name) for name, other in others.items()}
+    classic.rewrite_hosts(roots | {file: root}, addresses, settings, diagnostics)
     classic.rename_elements(root)
     is_reversed = is_old and root.find(".//stop_sequence") is not None
     if is_reversed:
         classic.reverse_stop_sequences(root)
     text_bytes = document.serialize(root)
-    return Migration(text_bytes, is_reversed, has_unchecked_hosts, tuple(diagnostics.warnings))
+    warnings = tuple(each for each in diagnostics.warnings if each.file == file)
+    return Migration(text_bytes, is_reversed, has_unchecked_hosts, warnings)

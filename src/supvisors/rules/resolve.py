@@ -23,7 +23,6 @@ _CHECKS = ("readiness", "liveness", "memory_limit")
 
 def resolve(declarations: Declarations, file: str, diagnostics: Diagnostics) -> ClusterRules:
     """Return the rules for a file's declarations, adding errors and warnings to `diagnostics`."""
-    _check_references(declarations, diagnostics)
     managed = [_application(each, declarations, diagnostics) for each in declarations.applications]
     rules = ClusterRules(
         file,
@@ -152,7 +151,8 @@ def _referenced_models(
         name = declarations.models[name].values.get("reference")
 
 
-def _check_references(declarations: Declarations, diagnostics: Diagnostics) -> None:
+def check_references(declarations: Declarations, diagnostics: Diagnostics) -> None:
+    """Report references to unknown models, and cycles of references."""
     programs = [program for each in declarations.applications for program in each.programs]
     for declaration in (*declarations.models.values(), *programs):
         name = declaration.values.get("reference")

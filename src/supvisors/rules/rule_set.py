@@ -45,7 +45,7 @@ def combine(
     roots = _parse_roots(files)
     for file, root in roots.items():
         classic.reject_old_stop_sequence(root, file, diagnostics)
-        classic.rewrite_programs(root)
+        classic.rewrite_programs(root, file, diagnostics)
     for tag in ("model", "alias"):
         _separate_names(roots, tag, diagnostics)
     has_changed = classic.rewrite_hosts(roots, addresses, settings, diagnostics)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Annotated, Final
 
 import typer
@@ -30,7 +32,7 @@ from supvisors.config import (
 from supvisors.config.addresslist import find_local
 from supvisors.config.classic import Translation
 from supvisors.config.problem import PLUGIN_SECTION, SECTION
-from supvisors.rules import read_file
+from supvisors.rules import combine_files, find_files, read_file
 from supvisors.rules.migrate import migrate_rules
 from supvisors.system.host_facts import host_facts
 
@@ -89,9 +91,12 @@ def migrate(
 def _migrate_rules(file: str, conf: str | None, *, is_lowest_first: bool, as_json: bool) -> int:
     try:
         settings = configured_settings(_read_conf(conf_file.find(conf)))[0] if conf else None
-        result = migrate_rules(read_file(file), file, settings, is_lowest_first=is_lowest_first)
+        data = read_file(file)
+        paths = find_files(settings) if settings is not None and settings.rules_files else ()
+        others = {path: read_file(path) for path in paths if not os.path.samefile(path, file)}
+        result = migrate_rules(data, file, settings, is_lowest_first=is_lowest_first, others=others)
     except OSError as error:
-        problem = f"cannot read {file} ({error.strerror})"
+        problem = f"cannot read {error.filename} ({error.strerror})"
         raise CommandError(problem, "give the path of a rules file") from error
     except ConfigError as error:
         raise CommandError(str(error)) from error
@@ -167,8 +172,28 @@ def _current_options(reading: ParsedConf, settings: Settings | None) -> dict[str
     return current
 
 
+def _rules_need_classic_list(settings: Settings) -> bool:
+    """Return whether the rules name a host in a way that only `supvisors_list` defines."""
+    try:
+        files = {path: read_file(path) for path in find_files(settings)}
+        texts = {
+            combine_files(files, settings.rule_names, each)
+            for each in (settings, replace(settings, host_aliases=()))
+            if files
+        }
+    except (ConfigError, OSError):
+        return False  # reported as a step of its own
+    return len(texts) > 1
+
+
 def _manual_steps(reading: ParsedConf, settings: Settings | None) -> Iterator[str]:
     context = reading.classic
+    if settings is not None and _rules_need_classic_list(settings):
+        yield (
+            "First replace each rules file with the output of 'supvisors migrate --rules FILE "
+            f"{reading.file}'. The rules name hosts as host or host:port, which only "
+            "supvisors_list resolves."
+        )
     if reading.parser.has_section(SECTION):
         yield f"Replace [{SECTION}] in {reading.collected.file} with the printed section."
     else:
