@@ -69,7 +69,7 @@ def test_three_related_events_violate_no_property(events: tuple[str, ...]) -> No
         (
             "order",
             "stop",
-            Mutant("reconcile", "", " and outcome.slot.rule.stop_rank == highest", ""),
+            Mutant("reconcile", "", "and outcome.slot.stop_order == highest", ""),
         ),
         (
             "job once",

@@ -114,8 +114,11 @@ def with_policy(**fields: Any) -> type[Core]:
     return Mutant
 
 
-def with_rules(change: Callable[[ProcessRule], ProcessRule]) -> type[Core]:
-    """Return a core that misreads the rule of every program."""
+def with_rules(
+    change: Callable[[ProcessRule], ProcessRule] = lambda rule: rule,
+    application: Callable[[ApplicationRule], ApplicationRule] = lambda rule: rule,
+) -> type[Core]:
+    """Return a core that misreads the rule of every program, or of every application."""
 
     class ChangedRules:
         def __init__(self, rules: RuleBook) -> None:
@@ -128,7 +131,7 @@ def with_rules(change: Callable[[ProcessRule], ProcessRule]) -> type[Core]:
             return self._rules.is_managed(application)
 
         def application(self, name: str) -> ApplicationRule:
-            return self._rules.application(name)
+            return application(self._rules.application(name))
 
         def process(self, application: str, name: str) -> ProcessRule:
             return change(self._rules.process(application, name))

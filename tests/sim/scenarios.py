@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import Core, PeerLimits
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.model import ApplicationRule, Distribution, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Action, application_of
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.operators import ALL
@@ -28,6 +28,7 @@ class Scenario:
         programs: how the programs behave that are not plain services.
         manual: the applications with start sequence 0.
         sequences: the start sequences of the other applications, where they are not 1.
+        colocated: the applications that must stay on one host.
         commands: each with its time, its host and its target. They all wait for their result.
         absent: a host that stays down once the faults have ended.
     """
@@ -37,6 +38,7 @@ class Scenario:
     programs: Mapping[str, Program] = field(default_factory=dict)
     manual: tuple[str, ...] = ()
     sequences: Mapping[str, int] = field(default_factory=dict)
+    colocated: tuple[str, ...] = ()
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     hosts: int = 3
     absent: str = ""
@@ -57,15 +59,18 @@ class Scenario:
                 for name in self.rules
             },
             process_rules=self.rules,
-            application_rules={
-                a: ApplicationRule(self.sequences.get(a, int(a not in self.manual)))
-                for a in applications
-            },
+            application_rules={name: self._application_rule(name) for name in applications},
         )
         world = World(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)
         for at_s, host, action, target in self.commands:
             world.scheduler.schedule(at_s, partial(world.operators.issue, host, action, target))
         return world
+
+    def _application_rule(self, name: str) -> ApplicationRule:
+        rule = ApplicationRule(self.sequences.get(name, int(name not in self.manual)))
+        if name in self.colocated:
+            return replace(rule, distribution=Distribution.SINGLE_INSTANCE)
+        return rule
 
 
 def _service(*hosts: str, sequence: int = 1) -> ProcessRule:

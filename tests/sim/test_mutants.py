@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.records import NO_CAUSE
-from supvisors.model import ConciliationStrategy, ProcessRule
+from supvisors.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.model import RunningFailureStrategy as Strategy
 from tests.checker.history import Action
 from tests.checker.report import Property
@@ -90,7 +90,9 @@ MUTANTS: Final = {
         ("mesh", 2),
     ),
     "never-ends-a-plan": Mutant(
-        mutants.without("views._plans.forget"), "invariant/all-that-is-begun-ends", ("mesh", 6)
+        mutants.without("views._plans.forget"),
+        "invariant/every-plan-and-command-finishes",
+        ("mesh", 6),
     ),
     "keeps-stops-from-the-plugin": Mutant(
         mutants.with_outputs(mutants.clear_instructions), "invariant/convergence", ("mesh", 2)
@@ -107,7 +109,7 @@ MUTANTS: Final = {
     ),
     "overlooks-changes-of-hosts": Mutant(
         mutants.without("reconciler.mark_host"),
-        "invariant/the-incremental-result-is-the-plain-one",
+        "invariant/the-incremental-result-equals-a-full-evaluation",
         ("mesh", 5),
     ),
     "never-warns": Mutant(
@@ -162,6 +164,20 @@ SCRIPTED_MUTANTS: Final = {
         Scenario(
             rules={f"shop:web_{number}": rule("gamma") for number in range(4)},
             commands=((30.0, "alpha", Action.ROLLING_RESTART, "shop:*"),),
+        ),
+    ),
+    "ignores-distribution": (
+        mutants.with_rules(
+            application=lambda rule: replace(rule, distribution=Distribution.ALL_INSTANCES)
+        ),
+        "placement/split",
+        Scenario(
+            rules={
+                "shop:db": replace(rule("beta", "gamma"), expected_loading=60),
+                "shop:web": replace(rule("beta", "gamma"), expected_loading=60, start_sequence=0),
+            },
+            colocated=("shop",),
+            commands=((30.0, "alpha", Action.START, "shop:web"),),
         ),
     ),
     "has-no-failover": (
