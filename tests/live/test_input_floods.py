@@ -7,10 +7,11 @@ a new cluster, and prints the figures (pytest -s).
 from __future__ import annotations
 
 import json
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -183,6 +184,16 @@ def peak_mib(pid: int) -> float:
     return int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
 
 
+def threads_that_accept(pid: int, number: signal.Signals) -> int:
+    """Return how many threads of a process do not block a signal, or are waiting for it."""
+    count = 0
+    for status in Path(f"/proc/{pid}/task").glob("*/status"):
+        with suppress(FileNotFoundError, ProcessLookupError):  # the thread has exited
+            blocked = int(status.read_text().partition("SigBlk:")[2].split()[0], 16)
+            count += not blocked & 1 << (number - 1)
+    return count
+
+
 @contextmanager
 def target(directory: Path, has_keys: bool = True) -> Iterator[Target]:
     context: zmq.Context[Any] = zmq.Context()
@@ -195,6 +206,8 @@ def target(directory: Path, has_keys: bool = True) -> Iterator[Target]:
 
 def test_a_flood_on_each_port_is_disconnected_and_reported(tmp_path: Path) -> None:
     with target(tmp_path) as flooded:
+        # Any other thread would take the timer signal from the receive guard.
+        assert threads_that_accept(flooded.alpha.agent_pid(), signal.SIGPROF) <= 1
         for flood in SHORT:
             flooded.flood(flood, 0)
         flooded.check_fails(SHORT[-1])

@@ -51,7 +51,7 @@ from supvisors.core.messages import Digests, HostSets
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
-from supvisors.system.receive_guard import ReceiveGuard
+from supvisors.system.receive_guard import ReceiveGuard, reserve_timer_signal
 
 #: The delay between binding the event port and publishing the first event. It lets subscribers that
 #: were waiting for the port connect in time to receive the state INITIALIZATION.
@@ -148,6 +148,7 @@ async def _build(
     exit_status: asyncio.Future[int],
 ) -> Agent:
     """Read the configuration and the saved state, and open the ports; may raise `StartupError`."""
+    reserve_timer_signal()  # before the first thread is started
     configured = read_settings(hello, log)
     open_log(configured, hello, log)
     records = SavedRecords(configured.state_dir, log)

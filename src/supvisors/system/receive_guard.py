@@ -69,6 +69,16 @@ _RECEIVED: Final = struct.Struct("=128xQ")
 _delivered_bytes: Final[Counter[int]] = Counter()
 
 
+def reserve_timer_signal() -> None:
+    """Block the signal that wakes the guard. Call this before the process starts any thread.
+
+    Threads inherit the signal mask. The kernel delivers the signal to any thread that does not
+    block it, so a thread that was started earlier would receive it instead of the guard.
+    """
+    signal.signal(signal.SIGPROF, signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGPROF])
+
+
 def count_delivered(connection: int, size: int) -> None:
     """Record that libzmq delivered a frame of `size` bytes from a descriptor."""
     _delivered_bytes[connection] += size + _FRAMING_BYTES
@@ -170,15 +180,12 @@ class ReceiveGuard:
         self._on_error: Callable[[Exception], None] | None = None
 
     def start(self, on_error: Callable[[Exception], None]) -> None:
-        """Start the thread. Call this before other threads are started.
+        """Start the thread. `reserve_timer_signal` must have been called.
 
         Args:
             on_error: called in the guard's thread if an internal error stops it.
         """
         self._on_error = on_error
-        # Only `sigtimedwait` receives the signal, so it interrupts no system call.
-        signal.signal(signal.SIGPROF, signal.SIG_IGN)
-        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGPROF])
         self._thread.start()
         signal.setitimer(signal.ITIMER_PROF, _CHECK_CPU_S, _CHECK_CPU_S)
 
