@@ -12,7 +12,7 @@ import os
 import signal
 import time
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 import zmq
@@ -74,6 +74,7 @@ from supvisors.core.view import ProcessExplanation
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.publisher.service import EventService
+from supvisors.runs import Instructions
 from supvisors.storage.directory_lock import StateDirLock
 from supvisors.storage.roster_file import with_directors, with_roster
 from supvisors.storage.saved_records import SavedRecords
@@ -81,6 +82,9 @@ from supvisors.storage.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
 from supvisors.system.receive_guard import ReceiveGuard
+
+if TYPE_CHECKING:
+    from supvisors.agent.checks.service import HealthChecks
 
 #: The interval between heartbeats to supervisord, which does not depend on `tick_period`.
 HEARTBEAT_PERIOD_S = 1.0
@@ -167,6 +171,8 @@ class Agent:
         self._is_stopping = False
         #: supervisord has sent its last record, and this agent exits as soon as the core allows
         self._is_last_to_stop = False
+        #: It exists only once a local program has health checks.
+        self._checks: HealthChecks | None = None
         #: These two exist only after supervisord has died.
         self._orphan_keeper: OrphanKeeper | None = None
         self._orphan_probe_server: OrphanProbeServer | None = None
@@ -274,6 +280,8 @@ class Agent:
 
     async def close(self) -> None:
         """Send the pending messages and close all adapters."""
+        if self._checks is not None:
+            self._checks.close()
         self._guard.close()
         self._link.close()
         self._join_service.close()
@@ -294,6 +302,8 @@ class Agent:
         outputs = self._core.handle(now, input_)
         for output in outputs:
             self._perform(output)
+        if self._checks is not None:
+            self._checks.observe(input_)
         if self._trace is not None:
             self._trace.write(now, input_)
         self._set_timer(now)
@@ -318,14 +328,27 @@ class Agent:
             case RosterChanged() | DirectorsChanged():
                 self._apply_membership(output)
             case InstructPlugin(instructions):
-                self._link.instruct(instructions)
-                self._records.save_instructions(instructions)
+                self._instruct(instructions)
             case RunLocal():
                 self._actions.perform(output)
             case CompleteRequest():
                 self._commands.complete(output)
             case _:
                 self._peers.perform(output)
+
+    def _instruct(self, instructions: Instructions) -> None:
+        self._link.instruct(instructions)
+        self._records.save_instructions(instructions)
+        if self._checks is None and any(each.has_checks for each in instructions.programs):
+            # Imported here, so that a host without checks pays nothing for them.
+            from supvisors.agent.checks.service import HealthChecks
+
+            supervisord = self._orphan_keeper or self._link
+            host = self._config.settings.local.host
+            self._checks = HealthChecks(self._core, supervisord, host, self._log)
+            self._link.on_trigger = self._checks.trigger
+        if self._checks is not None:
+            self._checks.instruct(instructions)
 
     def _apply_membership(self, changed: RosterChanged | DirectorsChanged) -> None:
         if isinstance(changed, RosterChanged):
@@ -458,6 +481,7 @@ class Agent:
             *self._router.host_warnings(),
             *self._control_socket.warnings,
             *self._link.warnings,
+            *(self._checks.warnings() if self._checks is not None else ()),
             *(self._state_lock.warnings() if self._state_lock is not None else ()),
         )
 
@@ -573,6 +597,8 @@ class Agent:
             local, snapshot, self.handle, self._leave, self._log, self._link.instructions
         )
         self._actions.replace_supervisord(self._orphan_keeper)
+        if self._checks is not None:
+            self._checks.replace_supervisord(self._orphan_keeper)
         self._orphan_keeper.start(self._hello.pid_table_path, self._hello.supervisord_pid)
 
 

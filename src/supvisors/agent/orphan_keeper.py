@@ -25,7 +25,7 @@ from supvisors.model import (
     ProcessState,
     namespec,
 )
-from supvisors.runs import Instructions
+from supvisors.runs import HealthState, Instructions
 from supvisors.shared.liveness_probe import ProbeEndpoint, ProbePort
 from supvisors.shared.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.shared.process_group import ProcessGroup
@@ -218,7 +218,7 @@ class OrphanKeeper:
             self._forget_fd(name)
 
     async def do(self, action: str, **arguments: Any) -> DoneFrame:
-        """Perform an action in place of supervisord. Only 'stop' and 'cancel' are supported."""
+        """Perform an action in place of supervisord. It must be 'stop', 'cancel' or 'check'."""
         done = self._do(action, arguments)
         self._publish_reports()
         return done
@@ -228,7 +228,10 @@ class OrphanKeeper:
         command = arguments.get("run")
         if command is not None:
             self._runs.cancel(name, command)
-        if action == "cancel":
+        if action == "check":
+            result = arguments["execution"], arguments["outcome"], arguments["reason"]
+            self._runs.record_check(name, *result)
+        if action in ("cancel", "check"):
             return DoneFrame(0)
         if action != "stop":
             text = (
@@ -267,6 +270,8 @@ class OrphanKeeper:
         if reported is None or not reported.is_alive or entry.stopping:
             self._runs.adopt(name, entry.run)
         self._runs.running(name)
+        if entry.stopping and entry.run is not None and entry.run.health is HealthState.UNHEALTHY:
+            self._runs.gave_up(name)  # nothing can complete its restart, and no operator stopped it
         if info is not None and info.state is ProcessState.STOPPING:
             self._runs.stop_locally(name)
             self._kill_after_timeout(entry)

@@ -221,7 +221,13 @@ class ReopenLogFrame(msgspec.Struct, tag="reopen_log"):
     """Asks the agent to reopen its log file, because supervisord has received SIGUSR2."""
 
 
-CommandFrame = CallFrame | DoneFrame | WarningsFrame | ReopenLogFrame
+class TriggerFrame(msgspec.Struct, tag="trigger"):
+    """The plugin's message that a process has sent `WATCHDOG=trigger`."""
+
+    namespec: str
+
+
+CommandFrame = CallFrame | DoneFrame | WarningsFrame | ReopenLogFrame | TriggerFrame
 
 decode_stream = msgspec.json.Decoder(StreamFrame).decode
 decode_command = msgspec.json.Decoder(CommandFrame).decode

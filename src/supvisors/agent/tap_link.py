@@ -22,6 +22,7 @@ from supvisors.agent.tap_frames import (
     Record,
     ReopenLogFrame,
     SnapshotFrame,
+    TriggerFrame,
     WarningsFrame,
     decode_command,
     decode_stream,
@@ -89,6 +90,7 @@ class TapLink:
 
     Attributes:
         warnings: the plugin's current warnings, for `status`.
+        on_trigger: receives the namespec of each process that sends `WATCHDOG=trigger`.
     """
 
     def __init__(
@@ -101,6 +103,7 @@ class TapLink:
         is_exiting: Callable[[], bool] = lambda: False,
     ) -> None:
         self.warnings: tuple[str, ...] = ()
+        self.on_trigger: Callable[[str], None] = lambda _namespec: None
         self._path = path
         self._position = position
         self._log = log
@@ -218,6 +221,7 @@ class TapLink:
         - cancel: `run`.
         - tail: `namespec` and `argument`. The text is returned in `result`.
         - update: `digest`.
+        - execution, check, restart_unhealthy: see `agent/checks/monitor.py`.
 
         Any action may have a deadline `until_ns` on CLOCK_BOOTTIME. Supervisord rejects the action
         if it reads it after that time.
@@ -260,6 +264,8 @@ class TapLink:
             self.warnings = command.warnings
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
+        elif isinstance(command, TriggerFrame):
+            self.on_trigger(command.namespec)
         elif (
             future := self._pending_actions.pop(command.id, None)
         ) is not None and not future.done():

@@ -107,6 +107,7 @@ from supvisors.core.view import (
     Statuses,
 )
 from supvisors.model import AddressStatus, Topology
+from supvisors.runs import Run
 
 #: Time between two publications of the unchanged status of an address.
 ADDRESS_REFRESH_S: Final = 5.0
@@ -487,6 +488,10 @@ class Core:
     def why(self, named: str) -> ProcessExplanation | None:
         """Return the explanation of a process's state, or None if no host has that namespec."""
         return self._orchestrator.views.why(named)
+
+    def local_run(self, namespec: str) -> Run | None:
+        """Return the last run of a program on this host, or None if it has had none."""
+        return self._tap.run(namespec)
 
     def has_unmet_requires(self, namespec: str) -> bool:
         """Return whether a local program's `requires` is unmet, so that no liveness failure counts.

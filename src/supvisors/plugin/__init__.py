@@ -22,6 +22,7 @@ from supvisors.plugin.rpc.callers import track_callers
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.plugin.rpc.responses import fix_content_length
 from supvisors.plugin.tap.start_commands import check_start_commands
+from supvisors.plugin.tap.stop_commands import extend_stop_commands
 
 __all__ = ["make_supvisors_rpcinterface"]
 
@@ -33,6 +34,7 @@ _guard.wrap(fix_content_length, None)()
 _guard.wrap(track_callers, None)()
 _assembly = Assembly(_guard)
 _guard.wrap(check_start_commands, None)(_guard, _assembly.runs)
+_guard.wrap(extend_stop_commands, None)(_guard, _assembly.runs)
 
 
 def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPCInterface:

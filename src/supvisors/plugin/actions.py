@@ -6,20 +6,22 @@ No action blocks. Every request gets exactly one result: success, or one of Supe
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable
 from typing import Any
 
 from supervisor.options import split_namespec
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
-from supervisor.states import ProcessStates, SupervisorStates
+from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.plugin.command_line import without_command_line
+from supvisors.plugin.config_hook import check_command, process_num_of
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runs import RunCommand
-from supvisors.shared.run_json import command_from_json
+from supvisors.runs import CheckOutcome, RunCommand
+from supvisors.shared.run_json import command_from_json, execution_from_json
 
 #: The maximum number of bytes that one request reads from a log.
 TAIL_BYTES_MAX = 64 * 1024
@@ -57,6 +59,9 @@ class SupervisorActions:
             "cancel": self._cancel,
             "renew": lambda since_s: self._tracker.renew(float(since_s)),
             "tail": self._tail,
+            "execution": self._describe_execution,
+            "check": self._record_check,
+            "restart_unhealthy": self._restart_unhealthy,
             "restart": self._restart,
             "shutdown": self._shutdown,
             "witness": self._handle_probe_request,
@@ -119,6 +124,8 @@ class SupervisorActions:
                 # Supervisor cannot stop a process that is waiting for `autorestart`.
                 hooks.causes.set_cause(cause)
                 hooks.process.change_state(ProcessStates.STOPPED)
+            elif was_active and hooks.process.state not in RUNNING_STATES:
+                hooks.causes.set_cause(cause)  # this cancels the restart of an unhealthy process
             elif was_active or command is None:
                 self._rpc.stopProcess(namespec, False)
 
@@ -166,6 +173,48 @@ class SupervisorActions:
             return log.read(count, -count, 0).text
         except OSError as error:
             raise RPCError(Faults.NO_FILE, f"{log.path}: {error.strerror}") from error
+
+    def _describe_execution(self, namespec: str, execution: Any, commands: list[str]) -> str:
+        """Return the facts that the agent needs to check a process, as JSON.
+
+        Times are in seconds, on the clock of `monotonic_ns`. `notify` is 'none' if the process was
+        spawned without a need for a socket, and 'lost' if it cannot reach one.
+
+        Args:
+            commands: the names of the `[supvisors_check:NAME]` sections to include.
+        """
+        hooks = self._hooks(namespec)
+        run = self._tracker.run(namespec)
+        if run is None or not run.health or run.execution_id != execution_from_json(execution):
+            raise RPCError(Faults.NOT_RUNNING, namespec)
+        config = hooks.process.config
+        sections = self._supervisord.options.supvisors_checks
+        facts = {
+            "pid": hooks.process.pid,
+            "uid": os.geteuid() if config.uid is None else config.uid,
+            "process_num": process_num_of(config),
+            "spawned_s": hooks.spawned_mono_ns / 1e9,
+            "logs": hooks.log_starts,
+            "commands": {name: check_command(sections, name) for name in commands},
+            "notify": "lost" if hooks.is_adopted else "none",
+        }
+        if (notify := hooks.notify) is not None:
+            notify.handle_read_event()  # a message may have waited while supervisord was blocked
+            facts["notify"] = "open" if notify.is_reachable() else "lost"
+            facts["watchdog_s"] = notify.watchdog_s
+            facts["pinged_s"] = notify.pinged_s
+            facts["is_triggered"] = notify.is_triggered
+        return json.dumps(facts)
+
+    def _record_check(self, namespec: str, execution: Any, outcome: str, reason: str) -> None:
+        checked = execution_from_json(execution)
+        self._tracker.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
+
+    def _restart_unhealthy(self, namespec: str, execution: Any) -> str | None:
+        """Restart an UNHEALTHY process, or return the time in seconds until that is allowed."""
+        hooks = self._hooks(namespec)
+        delay_s = self._runs.restart_unhealthy(hooks, execution_from_json(execution))
+        return None if delay_s is None else str(delay_s)
 
     def _restart(self) -> None:
         self._set_mood(SupervisorStates.RESTARTING)

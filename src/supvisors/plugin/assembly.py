@@ -51,7 +51,13 @@ class Assembly:
         self._directory = RuntimeDirectory(guard, self._program.uid)
         self._pid_table = PidTable(guard)
         self._probe_file = ProbeFile(guard, lambda: self._pid_table.secret_path)
-        self.runs = RunControl(guard, config_hook.BOOT, lambda: self._commands() is not None)
+        self.runs = RunControl(
+            guard,
+            config_hook.BOOT,
+            lambda: self._commands() is not None,
+            self._pid_table.usable_directory,
+            self._forward_trigger,
+        )
         self._orphans = Takeover(guard, self._pid_table, self.runs.tracker)
         self._tap = Tap(
             guard, self.runs, self._admit_spawn, self._orphans.changed, self._send_newest
@@ -159,6 +165,10 @@ class Assembly:
     def _request_log_reopening(self) -> None:
         if (commands := self._commands()) is not None:
             commands.send({"type": "reopen_log"})
+
+    def _forward_trigger(self, namespec: str) -> None:
+        if (commands := self._commands()) is not None:
+            commands.send({"type": "trigger", "namespec": namespec})
 
     def _inherit_probe_endpoint(self) -> None:
         if self._orphans.has_survivors and (endpoint := self._probe_file.read()) is not None:

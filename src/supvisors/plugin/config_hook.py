@@ -7,6 +7,7 @@ restart our programs.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import glob
 import json
@@ -49,6 +50,7 @@ HTTP_SECTION = "program:supvisors_http"
 #: them.
 HTTP_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_list")
 HOOK_PREFIX = "supvisors_hook:"
+CHECK_PREFIX = "supvisors_check:"
 FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
 TAP_VARIABLE = "SUPVISORS_TAP"
 #: Prefixes of the variables that change which code an interpreter loads, and how it runs.
@@ -302,6 +304,31 @@ def collect_http_options(
     return found
 
 
+def collect_checks(
+    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+) -> dict[str, ExpandedOptions]:
+    """Return the options of each `[supvisors_check:NAME]` section, by NAME."""
+    source = (parser, configfile, here, environ_expansions)
+    sections = (name for name in parser.sections() if name.startswith(CHECK_PREFIX))
+    return {name.removeprefix(CHECK_PREFIX): collect(*source, name) for name in sections}
+
+
+def check_command(sections: Mapping[str, ExpandedOptions], name: str) -> tuple[list[str], str]:
+    """Return the arguments of a check's command and '', or no arguments and the problem."""
+    section = sections.get(name)
+    if section is None:
+        problem = f"the section [{CHECK_PREFIX}{name}] is missing"
+    elif not (problem := section.problems.get("command", "")):
+        try:
+            if argv := shlex.split(section.options.get("command", "")):
+                return argv, ""
+            problem = "the option command is missing or empty"
+        except ValueError:
+            problem = "the command has invalid quoting"
+    hint = f"define the command in [{CHECK_PREFIX}{name}], then run 'supervisorctl reread'"
+    return [], f"{problem}. Hint: {hint}"
+
+
 def loads_plugin(parser: Any) -> bool:
     """Return whether the configuration loads this plugin."""
     return any(
@@ -411,7 +438,8 @@ def install(guard: Guard) -> None:
 
     Supervisor reads `[rpcinterface:…]`, and so imports the plugin, before it creates its program
     groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
-    `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance.
+    `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, and those of the
+    checks in `supvisors_checks`.
     """
     original: Callable[..., Any] = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):
@@ -419,6 +447,7 @@ def install(guard: Guard) -> None:
 
     def prepare(options: Any, parser: Any) -> None:
         options.supvisors = ExpandedOptions()
+        options.supvisors_checks = {}
         if not loads_plugin(parser):
             return
         if not has_http_server(parser):  # Supervisor creates RPC interfaces only for these
@@ -431,6 +460,7 @@ def install(guard: Guard) -> None:
         source = (parser, options.configfile, options.here, options.environ_expansions)
         collected = collect(*source)
         options.supvisors = collected
+        options.supvisors_checks = collect_checks(*source)
         user = collected.options.get("user", "").strip()
         problem = user_problem(user, options.configroot.supervisord.user)
         if problem:
@@ -489,7 +519,11 @@ class ConfigFactory:
         return self._created[-1]
 
     def number(self, parser: Any, section: str) -> None:
-        """Store the index in each configuration, if `process_name` uses `process_num`."""
+        """Store `process_num` in each configuration, and the index if `process_name` uses it."""
+        with contextlib.suppress(ValueError):  # Supervisor reports an invalid value
+            first = int(parser.saneget(section, "numprocs_start", "0"))
+            for number, config in enumerate(self._created, first):
+                config.supvisors_process_num = number
         if "%(process_num)" in parser.saneget(section, "process_name", "", do_expand=False):
             for index, config in enumerate(self._created):
                 config.supvisors_index = index
@@ -498,6 +532,11 @@ class ConfigFactory:
 def index_of(config: Any) -> int | None:
     """Return `process_num` minus `numprocs_start`, or None if the process name does not use it."""
     return getattr(config, "supvisors_index", None)
+
+
+def process_num_of(config: Any) -> int:
+    """Return the value of `%(process_num)d` for a process."""
+    return getattr(config, "supvisors_process_num", 0)
 
 
 def _escape(value: str) -> str:

@@ -119,6 +119,10 @@ class ProgramLog:
         """Return the offset in bytes and the file id of the log's end; zeros if there is no log."""
         with suppress(OSError):
             self._refresh()
+        return self.observed_end()
+
+    def observed_end(self) -> tuple[int, int]:
+        """Return the result of `end` as of the last observation, without a system call."""
         return (self._files[-1].info.st_size, self._files[-1].id) if self._files else (0, 0)
 
     def read(self, length: int, offset: int, file_id: int) -> LogPiece:

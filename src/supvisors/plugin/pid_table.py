@@ -42,6 +42,11 @@ class PidTable:
         """The file for the liveness secret, or '' if the table could never be written."""
         return self._directory and os.path.join(self._directory, pid_table_files.SECRET_NAME)
 
+    def usable_directory(self) -> str:
+        """Return the table's directory, which no other user can change, or '' if there is none."""
+        self.repair()
+        return self._directory if self._is_ours(self._directory) else ""
+
     def open(self, instance: Instance) -> tuple[PidEntry, ...]:
         """Create the PID table, and return the processes that a killed supervisord left running.
 

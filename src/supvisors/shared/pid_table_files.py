@@ -27,6 +27,8 @@ PARENTS: Final = ("/run", "/dev/shm", "/tmp")
 PREFIX: Final = "supvisors-pids-"
 TABLE_NAME: Final = "programs"
 SECRET_NAME: Final = "liveness"
+#: The sd_notify sockets are here too, because all users can reach this directory.
+NOTIFY_PREFIX: Final = "notify-"
 
 
 def is_trusted(directory: str, uids: Collection[int]) -> bool:

@@ -25,6 +25,7 @@ from supvisors.core.inputs import (
 from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import AddressTrigger
+from supvisors.runs import Run
 
 #: The number of recent records in a snapshot, from which a peer can replay the changes it missed.
 RECENT_MAX: Final = 200
@@ -63,6 +64,11 @@ class LocalTap:
             self._membership.step(self._local, AddressTrigger.HEARTBEAT)
             if self._local.stream.boot is not None:
                 self._membership.step(self._local, AddressTrigger.CHECKED)
+
+    def run(self, namespec: str) -> Run | None:
+        """Return the last run of a local program, or None if it has had none."""
+        report = self._reports.of_host(self._local.name).get(namespec)
+        return report.run if report is not None else None
 
     def handle(self, input_: ProcessListLoaded | TapRecord | SupervisordDied) -> None:
         """Apply a process snapshot or an update from the local supervisord, or handle its death.

@@ -127,11 +127,14 @@ class Takeover:
                 self._guard.wrap(entry.kill, None)()
 
     def changed(self, hooks: ProcessHooks, state: int) -> None:
-        """Update the PID table after a process has changed its state."""
+        """Update the PID table after a process has changed its state or its health."""
         process = hooks.process
         if not process.pid:
             return
-        if state in (ProcessStates.STARTING, ProcessStates.STOPPING):
+        has_checks = self._tracker.instruction(hooks.namespec).has_checks
+        if state in (ProcessStates.STARTING, ProcessStates.STOPPING) or (
+            state == ProcessStates.RUNNING and has_checks
+        ):
             started = start_time(process.pid)
             if started is not None:
                 stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""

@@ -15,10 +15,11 @@ import shlex
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.loggers import FileHandler
+from supervisor.options import split_namespec
 from supervisor.states import ProcessStates
 
 from supvisors.plugin.causes import BY_SURVIVAL, Causes, shutdown_cause
@@ -28,11 +29,15 @@ from supvisors.plugin.log_reading import ProgramLog
 from supvisors.plugin.process_health import ProcessHealth
 from supvisors.plugin.rpc.callers import is_local
 
+if TYPE_CHECKING:
+    from supvisors.plugin.notify_socket import NotifySocket
+
 ATTRIBUTE = "supvisors"
 CHANNELS = ("stdout", "stderr")
 #: The wait status used for an adopted process, whose real status is unavailable. It is neither an
 #: exit code nor a signal.
 UNKNOWN_STATUS = 0x7F
+_SPAWNED_STATES = (ProcessStates.STARTING, ProcessStates.RUNNING, ProcessStates.STOPPING)
 
 
 @dataclass(slots=True)
@@ -66,6 +71,10 @@ class ProcessHooks:
     Attributes:
         spawns: how often Supervisor has tried to spawn the process.
         logs: the log of each output channel that has a log file.
+        log_starts: by channel, the offset and file ID at which the current process's output begins.
+        notify: the socket of the current process, if it was spawned with a check that needs one.
+        is_adopted: the current process was spawned by an earlier supervisord.
+        spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
     """
 
     def __init__(
@@ -90,9 +99,12 @@ class ProcessHooks:
             for channel in CHANNELS
             if isinstance(path := getattr(process.config, f"{channel}_logfile"), str)
         }
+        self.log_starts: dict[str, tuple[int, int]] = {}
+        self.notify: NotifySocket | None = None
+        self.is_adopted = False
+        self.spawned_mono_ns = 0
         self._starting: tuple[int, int] | None = None  # wall and monotonic ns
         self._starting_with_args = False
-        self._spawned_mono_ns = 0
         self._wait_status: int | None = None
         self._fatal_reason = ""
         self._guard = guard
@@ -108,6 +120,7 @@ class ProcessHooks:
         record_start = self._guard.wrap(self.causes.record_start, None)
         watch_logs = self._guard.wrap(self._watch_logs, None)
         spawn = process.spawn
+        spawn_as_child = process._spawn_as_child
         finish = process.finish
 
         def spawn_with_pid() -> Any:
@@ -121,6 +134,13 @@ class ProcessHooks:
                 self._flush(self)
                 watch_logs()
 
+        def spawn_with_notify_socket(*arguments: Any) -> Any:
+            # This is the forked child, in which no exception may return to supervisord's loop.
+            with contextlib.suppress(Exception):
+                if self.notify is not None:
+                    self.notify.export()
+            return spawn_as_child(*arguments)
+
         def finish_with_status(pid: int, status: int) -> Any:
             self._wait_status = status
             try:
@@ -133,6 +153,7 @@ class ProcessHooks:
             return None if self._defers_exit(self, pid, status, finish_now) else finish_now()
 
         process.spawn = spawn_with_pid
+        process._spawn_as_child = spawn_with_notify_socket
         process.finish = finish_unless_deferred
 
     def _override_arguments(self) -> None:
@@ -158,7 +179,9 @@ class ProcessHooks:
             logger = getattr(dispatcher, "normallog", getattr(dispatcher, "childlog", None))
             for handler in logger.handlers if logger is not None else ():
                 if isinstance(handler, FileHandler):
-                    self.logs[dispatcher.channel].watch(handler, self._guard.wrap)
+                    log = self.logs[dispatcher.channel]
+                    log.watch(handler, self._guard.wrap)
+                    self.log_starts[dispatcher.channel] = log.observed_end()
 
     def _override_causes(self) -> None:
         process = self.process
@@ -210,7 +233,8 @@ class ProcessHooks:
 
     def note_spawn(self, mono_ns: int) -> None:
         """Record the time of a spawn, on the clock of `monotonic_ns`."""
-        self._spawned_mono_ns = mono_ns
+        self.spawned_mono_ns = mono_ns
+        self.is_adopted = False
         self._fatal_reason = ""
 
     def note_fatal_reason(self, reason: str) -> None:
@@ -230,6 +254,7 @@ class ProcessHooks:
     def note_survival(self, spawned_mono_ns: int) -> None:
         """Record that the process was adopted from an earlier supervisord."""
         self.note_spawn(spawned_mono_ns)
+        self.is_adopted = True
         self.health.record(ProcessStates.RUNNING, spawned_mono_ns / 1e9)
         self.causes.set_cause(BY_SURVIVAL)
         event_ns = int(self.process.laststart * 1e9)
@@ -244,6 +269,9 @@ class ProcessHooks:
         again: bool,
     ) -> ReportedState:
         """Record a state change of the process, and return the previous `ReportedState`."""
+        if self.notify is not None and state not in _SPAWNED_STATES:
+            self.notify.close()
+            self.notify = None
         before = self.reported
         causes = self.causes
         leaving = shutdown_cause(self.process.config.options.mood)
@@ -302,7 +330,7 @@ class ProcessHooks:
         return {
             "code": os.WEXITSTATUS(status) if os.WIFEXITED(status) else None,
             "signal": os.WTERMSIG(status) if os.WIFSIGNALED(status) else None,
-            "run_time_ms": max(0, mono_ns - self._spawned_mono_ns) // 1_000_000,
+            "run_time_ms": max(0, mono_ns - self.spawned_mono_ns) // 1_000_000,
             "spawn_error": spawn_error,
         }
 
@@ -315,6 +343,13 @@ def spawn_error_of(process: Any) -> str:
 def hooks_of(process: Any) -> ProcessHooks | None:
     """Return the `ProcessHooks` that the plugin has attached to a `Subprocess`, or None."""
     return getattr(process, ATTRIBUTE, None)
+
+
+def find_hooks(supervisord: Any, name: str) -> ProcessHooks | None:
+    """Return the `ProcessHooks` of the process with this name or namespec, or None."""
+    group_name, process_name = split_namespec(name)
+    group = supervisord.process_groups.get(group_name)
+    return hooks_of(group.processes.get(process_name)) if group else None
 
 
 def monotonic_ns() -> int:

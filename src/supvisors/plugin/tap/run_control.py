@@ -28,7 +28,7 @@ from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.wake import Wakeups
-from supvisors.runs import Instructions, RunCommand
+from supvisors.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
 from supvisors.shared.process_group import ProcessGroup
 from supvisors.shared.run_tracker import Rejection, RunTracker
 
@@ -91,9 +91,18 @@ class RunControl:
 
     Args:
         is_connected: returns whether the agent is connected.
+        notify_directory: returns the directory for notify sockets, or '' if there is none.
+        on_trigger: called with the namespec of a process that has sent `WATCHDOG=trigger`.
     """
 
-    def __init__(self, guard: Guard, incarnation: str, is_connected: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        guard: Guard,
+        incarnation: str,
+        is_connected: Callable[[], bool],
+        notify_directory: Callable[[], str],
+        on_trigger: Callable[[str], None],
+    ) -> None:
         self.tracker = RunTracker(incarnation, time.time_ns, is_connected, _lease_clock_s)
         self.files = RunFiles(guard)
         self._guard = guard
@@ -105,6 +114,10 @@ class RunControl:
         self._configs: object = None
         self._rereads = 0
         self._fence_due_s: float | None = None
+        self._notify_directory = notify_directory
+        self._on_trigger = on_trigger
+        #: The processes that were stopped for being UNHEALTHY, and have not been spawned again.
+        self._unhealthy: list[ProcessHooks] = []
 
     # --- supervisord -----------------------------------------------------------------------
 
@@ -157,6 +170,8 @@ class RunControl:
         self._fence()
         if self._remainders and time.monotonic() >= self._next_poll_s:
             self._poll_remainders()
+        if self._unhealthy:
+            self._respawn_unhealthy()
         self.files.save_stops(self.tracker.local_stops())
 
     def _fence(self) -> None:
@@ -319,6 +334,75 @@ class RunControl:
             self._guard.log("info", f"autostart of {hooks.namespec} is skipped: {why}")
         return rejection is None
 
+    # --- health checks ---------------------------------------------------------------------
+
+    def open_notify_socket(self, hooks: ProcessHooks) -> None:
+        """Create the notify socket for a process that is about to be spawned, if it needs one."""
+        namespec = hooks.namespec
+        instruction = self.tracker.instruction(namespec)
+        if hooks.process.pid or not (instruction.awaits_notify or instruction.watchdog_s):
+            return
+        from supvisors.plugin.notify_socket import NotifySocket
+
+        def on_ready() -> None:
+            run = self.tracker.run(namespec)
+            if run is not None and self.tracker.instruction(namespec).awaits_notify:
+                self.tracker.record_check(namespec, run.execution_id, CheckOutcome.PASSED)
+
+        hooks.notify = NotifySocket(
+            self._guard,
+            instruction.watchdog_s,
+            _lease_clock_s,
+            on_ready,
+            lambda: self._on_trigger(namespec),
+        )
+        try:
+            if not (directory := self._notify_directory()):
+                raise OSError("the directory of the PID table is missing")
+            socket_map = self._supervisord.options.get_socket_map()
+            hooks.notify.open(directory, hooks.process.config.uid, socket_map)
+        except OSError as error:
+            self._guard.log(
+                "error",
+                f"cannot create the notify socket of {namespec}: {error}. Hint: remove the cause, "
+                "for example by raising minfds, and restart the process",
+            )
+
+    def restart_unhealthy(self, hooks: ProcessHooks, execution: ExecutionId) -> float | None:
+        """Stop an UNHEALTHY process if its restart is due. `poll` spawns it again.
+
+        Returns:
+            the time in seconds until the restart is due, or None if it has begun or is not allowed.
+        """
+        self.detect_shutdown()
+        run = self.tracker.run(hooks.namespec)
+        if run is None or not hooks.process.config.command:  # adopted, and no longer configured
+            return None
+        if not self.tracker.restart_unhealthy(hooks.namespec, execution):
+            return self.tracker.health_restart_delay_s(hooks.namespec, execution)
+        self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
+        self._unhealthy.append(hooks)
+        with hooks.causes.attributed_to(run.health_reason):
+            hooks.process.stop()
+        return None
+
+    def cancel_restart(self, hooks: ProcessHooks) -> bool:
+        """Record Supervisor's stop command if the process is being restarted; return if it was."""
+        if not self.tracker.is_health_restarting(hooks.namespec):
+            return False
+        hooks.causes.record_stop(self._supervisord.options.mood)
+        self.tracker.stop_locally(hooks.namespec, self._caller(), is_trusted=not is_local())
+        return True
+
+    def _respawn_unhealthy(self) -> None:
+        for hooks in [each for each in self._unhealthy if not each.process.pid]:
+            self._unhealthy.remove(hooks)
+            namespec = hooks.namespec
+            if self.tracker.is_health_restarting(namespec) and self.tracker.respawn(namespec):
+                with hooks.causes.attributed_to(hooks.causes.cause):
+                    hooks.process.spawn()
+            self._check_gone(namespec)
+
     # --- changes of state ------------------------------------------------------------------
 
     def observe(self, hooks: ProcessHooks, state: int, expected: bool) -> bool:
@@ -329,6 +413,7 @@ class RunControl:
         restarts = state == ProcessStates.EXITED and hooks.autorestarts(expected)
         if is_agent(hooks.process):
             return restarts and tracker.leaving is None
+        is_restarting = tracker.is_health_restarting(namespec)
         match state:
             case ProcessStates.STARTING:
                 tracker.spawned(namespec)
@@ -336,7 +421,9 @@ class RunControl:
                 tracker.reaped(namespec)
             case ProcessStates.RUNNING:
                 tracker.running(namespec)
-            case ProcessStates.STOPPING | ProcessStates.STOPPED:
+            case ProcessStates.STOPPED if is_restarting:
+                tracker.reaped(namespec)
+            case ProcessStates.STOPPING | ProcessStates.STOPPED if not is_restarting:
                 tracker.stop_locally(namespec, self._caller(), is_trusted=not is_local())
             case ProcessStates.EXITED:
                 restarts = tracker.exited(namespec, is_expected=expected, autorestarts=restarts)

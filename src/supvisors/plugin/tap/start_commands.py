@@ -11,11 +11,10 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from supervisor.options import split_namespec
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of
+from supvisors.plugin.tap.process_hooks import find_hooks
 from supvisors.plugin.tap.run_control import RunControl
 
 
@@ -30,7 +29,7 @@ def check_start_commands(guard: Guard, runs: RunControl) -> None:
     start_all: Callable[..., Any] = interface.startAllProcesses
     if hasattr(start_one, "supvisors"):
         return
-    find = guard.wrap(_find, None)
+    find = guard.wrap(find_hooks, None)
     is_skipped = guard.wrap(runs.is_skipped_by_start_all, False)
 
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
@@ -52,9 +51,3 @@ def check_start_commands(guard: Guard, runs: RunControl) -> None:
     startProcess.supvisors = True  # type: ignore[attr-defined]
     interface.startProcess = startProcess
     interface.startAllProcesses = startAllProcesses
-
-
-def _find(supervisord: Any, name: str) -> ProcessHooks | None:
-    group_name, process_name = split_namespec(name)
-    group = supervisord.process_groups.get(group_name)
-    return hooks_of(group.processes.get(process_name)) if group else None

@@ -20,6 +20,7 @@ from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
     ReportedState,
+    find_hooks,
     hooks_of,
     monotonic_ns,
 )
@@ -38,7 +39,7 @@ class Tap:
         guard: keeps exceptions from reaching Supervisor.
         runs: allows or rejects starts, and reports each program's last run.
         admit_spawn: called before each spawn; returns False to prevent it.
-        changed: called with each new state of a process.
+        changed: called with each new state of a process, and with its state if its health changes.
         recorded: called after a process event or a run report has been added to the buffer.
     """
 
@@ -104,6 +105,10 @@ class Tap:
 
     def _record_reports(self) -> None:
         if reports := self._changed_reports():
+            for namespec in (report["namespec"] for report in reports):
+                has_checks = self._tracker.instruction(namespec).has_checks
+                if has_checks and (hooks := find_hooks(self._supervisord, namespec)):
+                    self._changed(hooks, hooks.process.state)
             self.ring.append("reports", {"reports": reports})
             self._recorded()
 
@@ -218,7 +223,11 @@ class Tap:
                 hooks.restore_args(self._tracker.instruction(hooks.namespec).arguments)
 
     def _may_spawn(self, process: Any) -> bool:
-        return self._admit_spawn(process) and self._runs.admit_spawn(self._hook(process))
+        hooks = self._hook(process)
+        if not (self._admit_spawn(process) and self._runs.admit_spawn(hooks)):
+            return False
+        self._runs.open_notify_socket(hooks)
+        return True
 
     def _hook(self, process: Any) -> ProcessHooks:
         hooks = hooks_of(process)

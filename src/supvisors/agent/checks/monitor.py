@@ -1,0 +1,405 @@
+"""Checks one process, from its spawn until it exits or its checks change.
+
+The plugin holds the process's health. A monitor compares each result with the health in the last
+report, and sends only a difference. It therefore needs no saved state after an agent restart.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import time
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass, field
+from typing import Any, Final, Literal
+
+import msgspec
+
+from supvisors.agent.checks.probes import (
+    AttemptError,
+    MemorySampler,
+    probe_command,
+    probe_http,
+    probe_tcp,
+)
+from supvisors.agent.checks.schedule import FailureCounts, PauseDetector, first_delay_s
+from supvisors.agent.local_actions import Supervisord
+from supvisors.agent.tap_frames import DoneFrame
+from supvisors.agent.tap_link import TapError
+from supvisors.model import Check, CheckKind, ProcessRule
+from supvisors.runs import CheckOutcome, HealthState, Run
+from supvisors.shared.run_tracker import ERROR_LENGTH_MAX
+from supvisors.system.log import Log
+from supvisors.system.tasks import start_task
+
+ATTEMPTS_MAX: Final = 16
+MEMORY_PERIOD_S: Final = 5
+MEMORY_FAILURES: Final = 2
+WATCHDOG_GRACE_S: Final = 0.5
+#: The delay before a request that supervisord could not serve is repeated.
+RETRY_S: Final = 1.0
+LOG_PIECE_BYTES: Final = 64 * 1024
+_MB: Final = 1024 * 1024
+_SOCKET_LOST: Final = (
+    "the notify socket of the process is lost or could not be created. Hint: restart the process"
+)
+_NOT_IN_PROC: Final = (
+    "the process is not visible in /proc. Hint: let the agent's user bypass the option hidepid"
+)
+
+
+def now_s() -> float:
+    """Return the time on the plugin's clock, which includes time spent in suspend."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+class ExecutionFacts(msgspec.Struct):
+    """The plugin's facts about a process; see `_describe_execution` in `plugin/actions.py`."""
+
+    pid: int
+    uid: int
+    process_num: int
+    spawned_s: float
+    logs: dict[str, tuple[int, int]]
+    commands: dict[str, tuple[list[str], str]]
+    notify: Literal["none", "open", "lost"]
+    watchdog_s: int = 0
+    pinged_s: float = 0.0
+    is_triggered: bool = False
+
+
+_decode_facts: Final = msgspec.json.Decoder(ExecutionFacts).decode
+
+
+@dataclass(slots=True)
+class Host:
+    """The resources that all monitors of a host share.
+
+    Attributes:
+        name: the value of `%(host)s`.
+    """
+
+    name: str
+    supervisord: Supervisord
+    has_unmet_requires: Callable[[str], bool]
+    log: Log
+    slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(ATTEMPTS_MAX))
+    pauses: PauseDetector = field(default_factory=lambda: PauseDetector(now_s()))
+    memory: MemorySampler = field(default_factory=MemorySampler)
+
+
+class Monitor:
+    """Runs the checks of one process, each in its own task.
+
+    Attributes:
+        run: the last report. Change it with `update`.
+        warnings: by element of the rules, why its last attempt could not be made.
+    """
+
+    _facts: ExecutionFacts  # set by `_begin`, before any other task starts
+
+    def __init__(self, host: Host, namespec: str, rule: ProcessRule, run: Run) -> None:
+        self.rule = rule
+        self.run = run
+        self.warnings: dict[str, str] = {}
+        self._host = host
+        self._namespec = namespec
+        limits = {"memory_limit": MEMORY_FAILURES} if rule.memory_limit_bytes else {}
+        if (liveness := rule.liveness) is not None:
+            limits["liveness"] = 1 if liveness.kind is CheckKind.WATCHDOG else liveness.failures
+        self._counts = FailureCounts(limits)
+        self._has_facts = False
+        self._is_triggered = asyncio.Event()
+        self._is_late = False
+        self._readiness_failure = "no attempt has finished yet"
+        self._readiness_tried_s = 0.0
+        self._command_results: dict[str, str] = {}
+        #: By channel, the offset and file ID to read next, and the end of the text before them.
+        self._log_positions: dict[str, tuple[int, int, str]] = {}
+        self._tasks = {"begin": start_task(self._begin())}
+
+    def update(self, run: Run) -> None:
+        """Start and cancel tasks so that they match the health in a new report."""
+        self.run = run
+        if not self._has_facts:
+            return
+        rule = self.rule
+        is_waiting = rule.readiness is not None and not run.has_passed
+        is_watched = run.health is not HealthState.WAITING
+        self._set_task("readiness", self._check_readiness, is_needed=is_waiting)
+        self._set_task("within", self._enforce_deadline, is_needed=is_waiting)
+        self._set_task("liveness", self._check_liveness, is_needed=is_watched)
+        self._set_task("memory_limit", self._check_memory, is_needed=is_watched)
+        self._set_task("restart", self._restart, is_needed=run.health is HealthState.UNHEALTHY)
+
+    def trigger(self) -> None:
+        """Evaluate the watchdog now, because the process has sent `WATCHDOG=trigger`."""
+        self._is_triggered.set()
+
+    def close(self) -> None:
+        """Cancel all attempts, which kills their commands."""
+        for task in self._tasks.values():
+            task.cancel()
+
+    def _set_task(
+        self, name: str, work: Callable[[], Coroutine[Any, Any, None]], *, is_needed: bool
+    ) -> None:
+        if is_needed and name not in self._tasks:
+            self._tasks[name] = start_task(work())
+        elif not is_needed and name in self._tasks:
+            self._tasks.pop(name).cancel()
+            self.warnings.pop(name, None)
+
+    async def _begin(self) -> None:
+        while not await self._refresh_facts():
+            await asyncio.sleep(RETRY_S)
+        self._has_facts = True
+        self._log_positions = {name: (*start, "") for name, start in self._facts.logs.items()}
+        self.update(self.run)
+
+    # --- requests to supervisord -----------------------------------------------------------
+
+    async def _request(self, action: str, **arguments: object) -> DoneFrame:
+        """Perform an action for this process. It is repeated if the connection is lost."""
+        while True:
+            try:
+                return await self._host.supervisord.do(action, namespec=self._namespec, **arguments)
+            except TapError:
+                await asyncio.sleep(RETRY_S)
+
+    async def _refresh_facts(self) -> bool:
+        """Fetch the facts; return False if the process has exited or supervisord has died."""
+        checks = filter(None, (self.rule.readiness, self.rule.liveness))
+        commands = [check.target for check in checks if check.kind is CheckKind.EXEC]
+        done = await self._request("execution", execution=self.run.execution_id, commands=commands)
+        if not done.fault:
+            self._facts = _decode_facts(done.result)
+        return not done.fault
+
+    async def _report(self, outcome: CheckOutcome, reason: str = "") -> None:
+        execution = self.run.execution_id
+        await self._request("check", execution=execution, outcome=outcome, reason=reason)
+
+    # --- readiness -------------------------------------------------------------------------
+
+    async def _check_readiness(self) -> None:
+        check = self.rule.readiness
+        assert check is not None
+        while True:
+            began_s = now_s()
+            failure = await self._attempt("readiness", check)
+            if failure == "":
+                await self._report(CheckOutcome.PASSED)
+                return
+            self._readiness_failure = failure or "the check cannot run"
+            self._readiness_tried_s = began_s
+            await self._report_not_ready(check)
+            await asyncio.sleep(check.period_s)
+
+    async def _enforce_deadline(self) -> None:
+        check = self.rule.readiness
+        assert check is not None
+        await asyncio.sleep(self._facts.spawned_s + check.within_s - now_s())
+        # The process may have become ready while the agent was down, so wait for one attempt.
+        while self._readiness_tried_s < self._resumed_s() > now_s() - check.timeout_s:
+            await asyncio.sleep(RETRY_S / 10)
+        self._is_late = True
+        await self._report_not_ready(check)
+
+    async def _report_not_ready(self, check: Check) -> None:
+        run = self.run
+        is_late = self._is_late or run.health is HealthState.LATE
+        verdict = f"has not passed within {check.within_s} s" if is_late else "has not passed"
+        reason = self._reason("readiness", check, f"{verdict}: {self._readiness_failure}")
+        health = HealthState.LATE if is_late else HealthState.WAITING
+        is_new = (run.health, run.health_reason) != (health, reason)
+        if is_new and run.health is not HealthState.UNHEALTHY:
+            await self._report(CheckOutcome.LATE if is_late else CheckOutcome.PENDING, reason)
+
+    # --- liveness --------------------------------------------------------------------------
+
+    async def _check_liveness(self) -> None:
+        check = self.rule.liveness
+        if check is None:
+            return
+        if check.kind is CheckKind.WATCHDOG:
+            await self._check_watchdog()
+            return
+        await asyncio.sleep(first_delay_s(self._namespec, check.period_s))
+        while True:
+            began_s = now_s()
+            failure = await self._attempt("liveness", check)
+            if failure is not None:
+                reason = failure and self._reason("liveness", check, f"failed: {failure}")
+                await self._count("liveness", reason, began_s)
+            await asyncio.sleep(check.period_s)
+
+    async def _check_watchdog(self) -> None:
+        since_s = now_s()
+        while True:
+            self._is_triggered.clear()
+            began_s = now_s()
+            if not await self._refresh_facts() or not self._facts.watchdog_s:
+                return
+            facts = self._facts
+            if facts.notify == "lost":
+                self._set_warning("liveness", _SOCKET_LOST)
+                return
+            if self._host.has_unmet_requires(self._namespec):
+                since_s = began_s
+            allowed_s = facts.watchdog_s + WATCHDOG_GRACE_S
+            due_s = max(facts.pinged_s, since_s, self._resumed_s()) + allowed_s
+            if facts.is_triggered:
+                await self._count("liveness", "liveness watchdog failed: WATCHDOG=trigger", began_s)
+            elif began_s > due_s:
+                reason = f"liveness watchdog failed: no WATCHDOG=1 for {facts.watchdog_s} s"
+                await self._count("liveness", reason, began_s)
+            elif began_s <= facts.pinged_s + allowed_s:
+                await self._count("liveness", "", began_s)
+            has_failed = facts.is_triggered or began_s > due_s
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(RETRY_S if has_failed else due_s - now_s()):
+                    await self._is_triggered.wait()
+
+    async def _check_memory(self) -> None:
+        limit_bytes = self.rule.memory_limit_bytes
+        while limit_bytes:
+            round_ = int(now_s() // MEMORY_PERIOD_S) + 1
+            await asyncio.sleep(round_ * MEMORY_PERIOD_S - now_s())
+            began_s = now_s()
+            try:
+                used_bytes = await self._host.memory.resident_bytes(self._facts.pid, round_)
+            except AttemptError as error:
+                self._set_warning("memory_limit", str(error))
+                continue
+            self._set_warning("memory_limit", _NOT_IN_PROC if used_bytes is None else "")
+            if used_bytes is not None:
+                reason = f"memory_limit of {limit_bytes // _MB} MB exceeded: {used_bytes // _MB} MB"
+                is_above = used_bytes > limit_bytes
+                await self._count("memory_limit", reason if is_above else "", began_s)
+
+    async def _count(self, element: str, reason: str, began_s: float) -> None:
+        """Count a result, which is a success if `reason` is '', and report a change of health."""
+        if reason:
+            outcome = self._counts.fail(
+                element,
+                began_s=began_s,
+                resumed_s=self._resumed_s(),
+                has_unmet_requires=self._host.has_unmet_requires(self._namespec),
+            )
+        else:
+            outcome = self._counts.succeed(element)
+        is_unhealthy = self.run.health is HealthState.UNHEALTHY
+        if outcome is (CheckOutcome.RECOVERED if is_unhealthy else CheckOutcome.FAILED):
+            await self._report(outcome, reason)
+
+    async def _restart(self) -> None:
+        """Request the restart of an UNHEALTHY process until the plugin performs it."""
+        while True:
+            delay_s = RETRY_S
+            if self._counts.is_satisfied:  # also if a reload has removed the check that failed
+                await self._report(CheckOutcome.RECOVERED)
+            elif not self._host.has_unmet_requires(self._namespec):
+                done = await self._request("restart_unhealthy", execution=self.run.execution_id)
+                delay_s = float(done.result or RETRY_S)
+            await asyncio.sleep(delay_s)
+
+    def _resumed_s(self) -> float:
+        return self._host.pauses.observe(now_s())
+
+    # --- single attempts -------------------------------------------------------------------
+
+    async def _attempt(self, element: str, check: Check) -> str | None:
+        """Return why an attempt failed, '' if it succeeded, or None if it could not be made."""
+        if check.kind in (CheckKind.EXEC, CheckKind.NOTIFY):
+            await self._refresh_facts()
+        output = bytearray()
+        try:
+            async with self._host.slots, asyncio.timeout(check.timeout_s):
+                failure = await self._probe(check, output)
+        except TimeoutError:
+            failure = f"timed out after {check.timeout_s} s"
+        except AttemptError as error:
+            self._set_warning(element, str(error))
+            return None
+        self._set_warning(element, "")
+        if check.kind is CheckKind.EXEC and failure != self._command_results.get(element):
+            self._command_results[element] = failure
+            facts = [
+                ("process", self._namespec),
+                ("check", check.target),
+                ("result", failure or "passed"),
+                ("output", output.decode(errors="replace").strip()),
+            ]
+            self._host.log.write("info", f"the result of a {element} command changed", facts)
+        return failure
+
+    async def _probe(self, check: Check, output: bytearray) -> str:
+        facts = self._facts
+        match check.kind:
+            case CheckKind.TCP:
+                return await probe_tcp(self._target(check))
+            case CheckKind.HTTP:
+                return await probe_http(self._target(check))
+            case CheckKind.LOG:
+                return await self._search_logs(check.target)
+            case CheckKind.EXEC:
+                argv, problem = facts.commands[check.target]
+                if problem:
+                    raise AttemptError(problem)
+                variables = {
+                    "SUPVISORS_PROCESS": self._namespec,
+                    "SUPVISORS_PROCESS_NUM": str(facts.process_num),
+                    "SUPVISORS_PID": str(facts.pid),
+                }
+                return await probe_command(argv, variables, facts.uid, output)
+        if facts.notify == "lost":
+            raise AttemptError(_SOCKET_LOST)
+        # The plugin records READY=1 itself. A process that got no socket counts as having passed.
+        return "READY=1 was not received" if facts.notify == "open" else ""
+
+    async def _search_logs(self, text: str) -> str:
+        """Search the output that was written since the last attempt."""
+        pending = list(self._log_positions)
+        is_readable = False
+        while pending:
+            channel = pending.pop(0)
+            offset, file_id, before = self._log_positions[channel]
+            argument = f"{channel} {LOG_PIECE_BYTES} {offset} {file_id}"
+            done = await self._request("tail", argument=argument)
+            if done.fault:
+                continue
+            is_readable = True
+            piece, offset, file_id, has_more, has_gap = json.loads(done.result)
+            searched = piece if has_gap else before + piece
+            if text in searched:
+                return ""
+            self._log_positions[channel] = offset, file_id, searched[-len(text) :]
+            if has_more:
+                pending.append(channel)
+        if not is_readable:
+            raise AttemptError(
+                "the process has no readable log file. Hint: set stdout_logfile to a regular "
+                "file, and restart the process"
+            )
+        return "the text was not found"
+
+    def _target(self, check: Check) -> str:
+        if check.kind not in (CheckKind.TCP, CheckKind.HTTP):
+            return check.target
+        return check.target % {"process_num": self._facts.process_num, "host": self._host.name}
+
+    def _reason(self, element: str, check: Check, result: str) -> str:
+        """Return a text for `health_reason`. A long target is shortened to keep the result."""
+        subject = f"{element} {check.kind} {self._target(check)}".rstrip()
+        return f"{subject[: ERROR_LENGTH_MAX // 2]} {result}"[:ERROR_LENGTH_MAX]
+
+    def _set_warning(self, element: str, problem: str) -> None:
+        """Record why the attempts of an element cannot be made, or with '' that they can."""
+        warning = f"{self._namespec} is not checked by {element}: {problem}"
+        if not problem:
+            self.warnings.pop(element, None)
+        elif warning != self.warnings.get(element):
+            self.warnings[element] = warning
+            self._host.log.write("warn", "a health check cannot run", [("why", warning)])

@@ -1,0 +1,334 @@
+"""Makes single attempts of the checks that need no help from supervisord.
+
+A probe returns why the attempt failed, or '' on success. That text is visible to all subscribers,
+so it never contains data from the program. The caller enforces the timeout by cancelling the probe.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import functools
+import ipaddress
+import os
+import pwd
+import re
+import signal
+import socket
+import ssl
+import subprocess
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+#: How much of the end of a command's output is kept.
+OUTPUT_BYTES: Final = 200
+#: A command is polled at the first interval while it writes, and otherwise ever less often.
+_POLL_MIN_S: Final = 0.002
+_POLL_MAX_S: Final = 0.04
+_PIPE_BYTES: Final = 64 * 1024
+_KILL_PASSES_MAX: Final = 10
+#: How many files in /proc are read before other work of the event loop gets a turn.
+_FILES_PER_STEP: Final = 20
+#: These errors show a lack of resources or support on this host, and nothing about the program.
+_LOCAL_ERRNOS: Final = frozenset(
+    {
+        errno.EMFILE,
+        errno.ENFILE,
+        errno.ENOBUFS,
+        errno.ENOMEM,
+        errno.EADDRNOTAVAIL,
+        errno.EAFNOSUPPORT,
+    }
+)
+_STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})\s")
+
+
+class AttemptError(Exception):
+    """An attempt could not be made. The message gives the cause and a hint."""
+
+
+# --- tcp and http --------------------------------------------------------------------------
+
+
+async def probe_tcp(target: str) -> str:
+    """Connect to `HOST:PORT`; raise `AttemptError` if that cannot be tried."""
+    host, _, port = target.rpartition(":")
+    try:
+        (await _connect(host.strip("[]"), port)).close()
+    except OSError as error:
+        return _describe(error)
+    return ""
+
+
+async def probe_http(target: str) -> str:
+    """Send a GET request and read only its status; raise `AttemptError` if that cannot be tried."""
+    url = urlsplit(target)
+    is_secure = url.scheme == "https"
+    port = url.netloc.rpartition("]")[2].partition(":")[2] or ("443" if is_secure else "80")
+    path = (url.path or "/") + (f"?{url.query}" if url.query else "")
+    request = (
+        f"GET {path} HTTP/1.1\r\nHost: {url.netloc}\r\nUser-Agent: supvisors\r\n"
+        "Accept: */*\r\nConnection: close\r\n\r\n"
+    )
+    try:
+        reader, writer = await asyncio.open_connection(
+            sock=await _connect(url.hostname or "", port),
+            ssl=_tls_context() if is_secure else None,
+            server_hostname=url.hostname if is_secure else None,
+        )
+        try:
+            writer.write(request.encode())
+            status = await _read_status(reader)
+        finally:
+            writer.transport.abort()
+    except OSError as error:
+        return _describe(error)
+    except (ValueError, EOFError, asyncio.LimitOverrunError):
+        return "the response is not HTTP"
+    return "" if 200 <= status < 400 else f"status {status}"
+
+
+async def _read_status(reader: asyncio.StreamReader) -> int:
+    """Return the status after any interim responses; raise ValueError if there is none."""
+    for _ in range(10):
+        match = _STATUS_LINE.match(await reader.readline())
+        if match is None:
+            break
+        if int(match[1]) >= 200:
+            return int(match[1])
+        for _ in range(100):
+            if not (await reader.readline()).strip():
+                break
+    raise ValueError("no status line")
+
+
+@functools.cache
+def _tls_context() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+async def _connect(host: str, port: str) -> socket.socket:
+    """Return a connection to any address of the host; raise OSError if none accepts it."""
+    if not (port.strip().isdecimal() and 0 < int(port) < 2**16):
+        raise AttemptError(f"{port} is not a port. Hint: correct the check in the rules")
+    errors = []
+    for address in _literal_addresses(host) or await _resolve(host):
+        try:
+            return await _connect_to(address, int(port))
+        except OSError as error:
+            errors.append(error)
+    for failure in errors:
+        if failure.errno not in _LOCAL_ERRNOS:
+            raise failure
+    raise AttemptError(
+        f"cannot open a connection ({_describe(errors[0])}). Hint: check the address, and the "
+        "agent's limit on open files"
+    )
+
+
+async def _connect_to(address: str, port: int) -> socket.socket:
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    sock = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    try:
+        await asyncio.get_running_loop().sock_connect(sock, (address, port))
+        # If nothing listens, the kernel may choose the same local port and connect it to itself.
+        if sock.getsockname()[:2] == (address, port):
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "connected to itself")
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
+@functools.cache
+def _literal_addresses(host: str) -> tuple[str, ...]:
+    try:
+        return (str(ipaddress.ip_address(host)),)
+    except ValueError:
+        return ("127.0.0.1", "::1") if host.lower() == "localhost" else ()
+
+
+async def _resolve(host: str) -> list[str]:
+    try:
+        found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError) as error:
+        raise AttemptError(f"cannot resolve {host}. Hint: add it to /etc/hosts") from error
+    return [str(address[0]) for *_, address in found]
+
+
+def _describe(error: OSError) -> str:
+    if isinstance(error, ssl.SSLError):
+        return "TLS error"
+    return os.strerror(error.errno).lower() if error.errno else "connection lost"
+
+
+# --- exec ----------------------------------------------------------------------------------
+
+
+async def probe_command(
+    argv: Sequence[str], variables: Mapping[str, str], uid: int, output: bytearray
+) -> str:
+    """Run a command in a new session, and kill that session when the command ends or is cancelled.
+
+    Args:
+        variables: its environment, apart from PATH.
+        uid: the program's user, which applies if the agent runs as root.
+        output: receives the end of its stdout and stderr.
+
+    Raises:
+        AttemptError: the command cannot be executed.
+    """
+    try:
+        child = subprocess.Popen(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            cwd="/",
+            env={"PATH": os.environ.get("PATH", os.defpath), **variables},
+            start_new_session=True,
+            **_credentials(uid),
+        )
+    except (OSError, ValueError, KeyError) as error:
+        why = _describe(error) if isinstance(error, OSError) else "invalid command or user"
+        raise AttemptError(
+            f"cannot execute the command ({why}). Hint: correct it in its [supvisors_check:NAME] "
+            "section, then run 'supervisorctl reread'"
+        ) from error
+    assert child.stdout is not None
+    try:
+        ended = await _wait_for_exit(child.pid, child.stdout.fileno(), output)
+    finally:
+        _kill_session(child.pid)
+        child.stdout.close()
+        _reap(child)
+    if ended.si_code != os.CLD_EXITED:
+        return f"killed by signal {ended.si_status}"
+    return f"exit code {ended.si_status}" if ended.si_status else ""
+
+
+@functools.cache
+def _credentials(uid: int) -> dict[str, Any]:
+    if os.geteuid() != 0 or uid == 0:
+        return {}
+    user = pwd.getpwuid(uid)
+    groups = os.getgrouplist(user.pw_name, user.pw_gid)
+    return {"user": uid, "group": user.pw_gid, "extra_groups": groups}
+
+
+async def _wait_for_exit(pid: int, pipe: int, output: bytearray) -> os.waitid_result:
+    """Wait for a child's exit. It is not reaped, so the ID of its session cannot be reused.
+
+    Polling limits the rate at which output is read, so a flood slows down only the command.
+    """
+    os.set_blocking(pipe, False)
+    delay_s = _POLL_MIN_S
+    while True:
+        await asyncio.sleep(delay_s)
+        ended = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        data = b""
+        with contextlib.suppress(BlockingIOError):
+            data = os.read(pipe, _PIPE_BYTES)
+        output[:] = (output + data[-OUTPUT_BYTES:])[-OUTPUT_BYTES:]
+        if ended is not None:
+            return ended
+        delay_s = _POLL_MIN_S if data else min(1.5 * delay_s, _POLL_MAX_S)
+
+
+def _kill_session(session: int) -> None:
+    """Kill all process groups of a session, including those that appear meanwhile."""
+    killed: set[int] = set()
+    groups = {session}
+    for _ in range(_KILL_PASSES_MAX):
+        for group in groups:
+            with contextlib.suppress(OSError):
+                os.killpg(group, signal.SIGKILL)
+        killed |= groups
+        groups = _groups_of(session) - killed
+        if not groups:
+            return
+
+
+def _groups_of(session: int) -> set[int]:
+    groups = set()
+    with contextlib.suppress(OSError):
+        for pid in _pids():
+            try:
+                if os.getsid(pid) == session:
+                    groups.add(os.getpgid(pid))
+            except OSError:  # it has exited
+                continue
+    return groups
+
+
+def _reap(child: subprocess.Popen[bytes]) -> None:
+    if child.poll() is None:
+        asyncio.get_running_loop().call_later(_POLL_MAX_S, _reap, child)
+
+
+def _pids() -> list[int]:
+    return [int(name) for name in os.listdir("/proc") if name.isdigit()]
+
+
+# --- memory_limit --------------------------------------------------------------------------
+
+
+class MemorySampler:
+    """Measures resident memory. All callers in one round share a single scan of /proc."""
+
+    def __init__(self) -> None:
+        self._lock = asyncio.Lock()
+        self._round = -1
+        self._pages: dict[int, int] = {}
+        self._children: dict[int, list[int]] = {}
+
+    async def resident_bytes(self, pid: int, round_: int) -> int | None:
+        """Return the memory of a process and its descendants, or None if it was not found.
+
+        Raises:
+            AttemptError: /proc cannot be read.
+        """
+        async with self._lock:
+            if round_ > self._round:
+                try:
+                    await self._scan()
+                except OSError as error:
+                    raise AttemptError(
+                        f"cannot read /proc ({_describe(error)}). Hint: check its mount options, "
+                        "and the agent's limit on open files"
+                    ) from error
+                self._round = round_
+        if pid not in self._pages:
+            return None
+        pages = 0
+        pending = [pid]
+        seen = {pid}  # PIDs can be reused during a scan, which could produce a cycle
+        while pending:
+            parent = pending.pop()
+            pages += self._pages[parent]
+            pending += (each for each in self._children.get(parent, ()) if each not in seen)
+            seen.update(self._children.get(parent, ()))
+        return pages * os.sysconf("SC_PAGE_SIZE")
+
+    async def _scan(self) -> None:
+        pages = {}
+        children = defaultdict(list)
+        for count, pid in enumerate(_pids()):
+            if count % _FILES_PER_STEP == 0:
+                await asyncio.sleep(0)
+            try:
+                with open(f"/proc/{pid}/stat", "rb", buffering=0) as stream:
+                    fields = stream.read().rpartition(b")")[2].split()
+            except (FileNotFoundError, ProcessLookupError, PermissionError):
+                continue
+            if fields:
+                children[int(fields[1])].append(pid)
+                pages[pid] = int(fields[21])
+        self._pages = pages
+        self._children = children

@@ -1,0 +1,81 @@
+"""Decides when attempts are due and which results change a process's health. It performs no I/O.
+
+Times are in seconds, on a monotonic clock that also runs while the machine is suspended.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final
+
+from supvisors.runs import CheckOutcome
+
+#: How often `PauseDetector.observe` must be called.
+OBSERVE_PERIOD_S: Final = 0.25
+#: A longer time between two observations means that the agent was frozen.
+PAUSE_S: Final = 1.0
+
+
+def first_delay_s(namespec: str, period_s: float) -> float:
+    """Return the delay of a process's first attempt, which spreads all attempts over the period."""
+    return period_s * zlib.crc32(namespec.encode()) / 2**32
+
+
+class PauseDetector:
+    """Tracks since when the agent has been running without a pause."""
+
+    def __init__(self, now_s: float) -> None:
+        self._observed_s = now_s
+        self._resumed_s = now_s
+
+    def observe(self, now_s: float) -> float:
+        """Record that the agent is running, and return when it started or its last pause ended."""
+        if now_s - self._observed_s > PAUSE_S:
+            self._resumed_s = now_s
+        self._observed_s = now_s
+        return self._resumed_s
+
+
+class FailureCounts:
+    """Counts the consecutive failures of one process's liveness check and memory limit.
+
+    Args:
+        limits: by element of the rules, the number of failures that make the process UNHEALTHY.
+    """
+
+    def __init__(self, limits: Mapping[str, int]) -> None:
+        self._limits = limits
+        self._counts = Counter[str]()
+        self._satisfied: set[str] = set()
+        self._resumed_s = 0.0
+
+    @property
+    def is_satisfied(self) -> bool:
+        """Whether the last attempt of every element has succeeded."""
+        return len(self._satisfied) == len(self._limits)
+
+    def succeed(self, element: str) -> CheckOutcome | None:
+        """Record a successful attempt; return RECOVERED if all elements are now satisfied."""
+        self._counts[element] = 0
+        self._satisfied.add(element)
+        return CheckOutcome.RECOVERED if self.is_satisfied else None
+
+    def fail(
+        self, element: str, *, began_s: float, resumed_s: float, has_unmet_requires: bool
+    ) -> CheckOutcome | None:
+        """Record a failed attempt; return FAILED if the element has reached its limit.
+
+        Args:
+            began_s: when the attempt began.
+            resumed_s: the result of `PauseDetector.observe`. Nothing before this time counts.
+        """
+        self._satisfied.discard(element)
+        if resumed_s != self._resumed_s or has_unmet_requires:
+            self._resumed_s = resumed_s
+            self._counts.clear()
+        if began_s < resumed_s or has_unmet_requires:
+            return None
+        self._counts[element] += 1
+        return CheckOutcome.FAILED if self._counts[element] >= self._limits[element] else None

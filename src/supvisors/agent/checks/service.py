@@ -1,0 +1,108 @@
+"""Keeps one `Monitor` for each local process that has checks."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from itertools import islice
+from operator import attrgetter
+from typing import Final
+
+from supvisors.agent.checks.monitor import Host, Monitor, now_s
+from supvisors.agent.checks.schedule import OBSERVE_PERIOD_S
+from supvisors.agent.local_actions import Supervisord
+from supvisors.core import Core
+from supvisors.core.inputs import (
+    GroupRemoved,
+    GroupsReset,
+    Input,
+    ProcessChanged,
+    ProcessListLoaded,
+    ReportsChanged,
+)
+from supvisors.runs import Instructions
+from supvisors.system.log import Log
+
+#: Further warnings are only logged, because warnings are part of every heartbeat.
+WARNINGS_MAX: Final = 5
+
+_checks_of: Final = attrgetter("readiness", "liveness", "memory_limit_bytes")
+
+
+class HealthChecks:
+    """Starts and ends monitors as the local processes and the rules change.
+
+    Args:
+        host: the host in `address_list`, for `%(host)s`.
+    """
+
+    def __init__(self, core: Core, supervisord: Supervisord, host: str, log: Log) -> None:
+        self._core = core
+        name = f"[{host}]" if ":" in host else host
+        self._host = Host(name, supervisord, core.has_unmet_requires, log)
+        self._checked: set[str] = set()
+        self._monitors: dict[str, Monitor] = {}
+        self._timer: asyncio.TimerHandle | None = None
+
+    def instruct(self, instructions: Instructions) -> None:
+        """Follow a change of the rules or of the programs, after it was sent to the plugin."""
+        self._checked = {each.namespec for each in instructions.programs if each.has_checks}
+        self._update({*self._checked, *self._monitors})
+
+    def observe(self, input_: Input) -> None:
+        """Follow the reports in an input that the core has just handled."""
+        if isinstance(input_, ProcessChanged):
+            self._update([input_.report.namespec] if input_.report else ())
+        elif isinstance(input_, ReportsChanged | GroupRemoved):
+            self._update(report.namespec for report in input_.reports)
+        elif isinstance(input_, ProcessListLoaded | GroupsReset):
+            self._update(self._checked)
+
+    def trigger(self, namespec: str) -> None:
+        """Handle `WATCHDOG=trigger` from a process."""
+        if namespec in self._monitors:
+            self._monitors[namespec].trigger()
+
+    def replace_supervisord(self, replacement: Supervisord) -> None:
+        """Send all further results to `replacement`, because supervisord has died."""
+        self._host.supervisord = replacement
+
+    def warnings(self) -> list[str]:
+        """Return warnings about the checks whose attempts cannot be made."""
+        found = (text for each in self._monitors.values() for text in each.warnings.values())
+        return list(islice(found, WARNINGS_MAX))
+
+    def close(self) -> None:
+        """End all checks."""
+        self.instruct(Instructions())
+
+    def _update(self, namespecs: Iterable[str]) -> None:
+        for namespec in namespecs:
+            self._update_monitor(namespec)
+        if self._timer is None:
+            self._detect_pauses()
+
+    def _update_monitor(self, namespec: str) -> None:
+        run = self._core.local_run(namespec) if namespec in self._checked else None
+        monitor = self._monitors.pop(namespec, None)
+        if run is not None and run.health:
+            group, _, name = namespec.partition(":")
+            rule = self._core.rules.process(group, name)
+            if (
+                monitor is not None
+                and monitor.run.execution_id == run.execution_id
+                and _checks_of(monitor.rule) == _checks_of(rule)
+            ):
+                self._monitors[namespec] = monitor
+                monitor.update(run)
+                return
+            self._monitors[namespec] = Monitor(self._host, namespec, rule, run)
+        if monitor is not None:
+            monitor.close()
+
+    def _detect_pauses(self) -> None:
+        self._timer = None
+        if self._monitors:
+            self._host.pauses.observe(now_s())
+            loop = asyncio.get_running_loop()
+            self._timer = loop.call_later(OBSERVE_PERIOD_S, self._detect_pauses)

@@ -1,0 +1,51 @@
+"""Lets Supervisor's own stop commands cancel the restart of an unhealthy process.
+
+Such a process is already STOPPING, so Supervisor would skip it or report that it is not running.
+The plugin would then spawn a process that an operator wants stopped.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from typing import Any
+
+from supervisor import rpcinterface
+from supervisor.http import NOT_DONE_YET
+from supervisor.states import STOPPED_STATES
+
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.tap.process_hooks import find_hooks, hooks_of
+from supvisors.plugin.tap.run_control import RunControl
+
+
+def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
+    """Patch Supervisor's stop commands to treat a process that is being restarted as running."""
+    interface = rpcinterface.SupervisorNamespaceRPCInterface
+    stop_one: Callable[..., Any] = interface.stopProcess
+    is_running: Callable[[Any], bool] = rpcinterface.isRunning
+    if hasattr(stop_one, "supvisors"):
+        return
+    find = guard.wrap(find_hooks, None)
+    cancel_restart = guard.wrap(runs.cancel_restart, False)
+
+    @functools.wraps(stop_one)  # Supervisor shows the docstring to its users
+    def stopProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
+        hooks = find(self.supervisord, name)
+        if hooks is None or not cancel_restart(hooks):
+            return stop_one(self, name, wait)
+
+        def wait_until_stopped() -> Any:
+            return True if hooks.process.state in STOPPED_STATES else NOT_DONE_YET
+
+        wait_until_stopped.delay = 0  # type: ignore[attr-defined]
+        return wait_until_stopped if wait else True
+
+    def is_running_or_restarting(process: Any) -> bool:
+        hooks = hooks_of(process)
+        is_restarting = hooks is not None and runs.tracker.is_health_restarting(hooks.namespec)
+        return is_restarting or is_running(process)
+
+    stopProcess.supvisors = True  # type: ignore[attr-defined]
+    interface.stopProcess = stopProcess
+    rpcinterface.isRunning = is_running_or_restarting  # it selects the processes of a group
