@@ -317,16 +317,14 @@ def check_command(sections: Mapping[str, ExpandedOptions], name: str) -> tuple[l
     """Return the arguments of a check's command and '', or no arguments and the problem."""
     section = sections.get(name)
     if section is None:
-        problem = f"the section [{CHECK_PREFIX}{name}] is missing"
-    elif not (problem := section.problems.get("command", "")):
-        try:
-            if argv := shlex.split(section.options.get("command", "")):
-                return argv, ""
-            problem = "the option command is missing or empty"
-        except ValueError:
-            problem = "the command has invalid quoting"
-    hint = f"define the command in [{CHECK_PREFIX}{name}], then run 'supervisorctl reread'"
-    return [], f"{problem}. Hint: {hint}"
+        return [], f"the section [{CHECK_PREFIX}{name}] is missing"
+    if "command" in section.problems:
+        return [], section.problems["command"]
+    try:
+        argv = shlex.split(section.options.get("command", ""))
+    except ValueError:
+        return [], "the command has invalid quoting"
+    return argv, "" if argv else "the option command is missing or empty"
 
 
 def loads_plugin(parser: Any) -> bool:

@@ -225,6 +225,7 @@ class Monitor:
             return
         if check.kind is CheckKind.WATCHDOG:
             await self._check_watchdog()
+            self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
             return
         await asyncio.sleep(first_delay_s(self._namespec, check.period_s))
         while True:
@@ -236,6 +237,7 @@ class Monitor:
             await asyncio.sleep(check.period_s)
 
     async def _check_watchdog(self) -> None:
+        """Check the watchdog, and return if the process has no usable notify socket."""
         since_s = now_s()
         while True:
             self._is_triggered.clear()
@@ -345,19 +347,29 @@ class Monitor:
             case CheckKind.LOG:
                 return await self._search_logs(check.target)
             case CheckKind.EXEC:
-                argv, problem = facts.commands[check.target]
-                if problem:
-                    raise AttemptError(problem)
-                variables = {
-                    "SUPVISORS_PROCESS": self._namespec,
-                    "SUPVISORS_PROCESS_NUM": str(facts.process_num),
-                    "SUPVISORS_PID": str(facts.pid),
-                }
-                return await probe_command(argv, variables, facts.uid, output)
+                return await self._run_command(check.target, output)
         if facts.notify == "lost":
             raise AttemptError(_SOCKET_LOST)
         # The plugin records READY=1 itself. A process that got no socket counts as having passed.
         return "READY=1 was not received" if facts.notify == "open" else ""
+
+    async def _run_command(self, name: str, output: bytearray) -> str:
+        facts = self._facts
+        argv, problem = facts.commands[name]
+        variables = {
+            "SUPVISORS_PROCESS": self._namespec,
+            "SUPVISORS_PROCESS_NUM": str(facts.process_num),
+            "SUPVISORS_PID": str(facts.pid),
+        }
+        try:
+            if argv:
+                return await probe_command(argv, variables, facts.uid, output)
+        except AttemptError as error:
+            problem = str(error)
+        raise AttemptError(
+            f"{problem}. Hint: set a valid command in [supvisors_check:{name}], then run "
+            "'supervisorctl reread'"
+        )
 
     async def _search_logs(self, text: str) -> str:
         """Search the output that was written since the last attempt."""

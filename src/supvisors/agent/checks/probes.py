@@ -47,7 +47,7 @@ _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})\s")
 
 
 class AttemptError(Exception):
-    """An attempt could not be made. The message gives the cause and a hint."""
+    """An attempt could not be made. The message gives the cause."""
 
 
 # --- tcp and http --------------------------------------------------------------------------
@@ -197,10 +197,7 @@ async def probe_command(
         )
     except (OSError, ValueError, KeyError) as error:
         why = _describe(error) if isinstance(error, OSError) else "invalid command or user"
-        raise AttemptError(
-            f"cannot execute the command ({why}). Hint: correct it in its [supvisors_check:NAME] "
-            "section, then run 'supervisorctl reread'"
-        ) from error
+        raise AttemptError(f"cannot execute the command ({why})") from error
     assert child.stdout is not None
     try:
         ended = await _wait_for_exit(child.pid, child.stdout.fileno(), output)

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
+from supvisors.cli.conf.health_checks import health_check_errors, ignored_check_options
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
@@ -287,7 +288,9 @@ def _check_rules_files(
     mismatches = lint_rules(rules, reading.processes, reading.indexes, names)
     errors = self_fence_errors(rules, settings) if settings is not None else ()
     errors += tuple(_autostarted_without_lease(reading, rules))
+    errors += tuple(health_check_errors(reading, rules))
     warnings = (*warnings, *mismatches, *_autostarted(reading, rules))
+    warnings += tuple(ignored_check_options(reading))
     return RulesFindings(None if errors else rules, errors, warnings)
 
 

@@ -33,6 +33,7 @@ from supvisors.plugin.config_hook import (
     ConfigFactory,
     ExpandedOptions,
     collect,
+    collect_checks,
     collect_http_options,
     index_of,
     temporary_directory,
@@ -69,6 +70,8 @@ class ParsedConf:
         parser: Supervisor's config parser, or None if a file has a syntax error.
         collected: the expanded options of `[supvisors]`.
         http_sections: the options of the Supvisors HTTP server and its hooks, by section.
+        checks: the options of each `[supvisors_check:NAME]` section, by NAME.
+        without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
         indexes: the index of each process for `#` and `@`, by namespec.
         autostarted: the names of the processes with `autostart`, by section and group.
@@ -85,6 +88,8 @@ class ParsedConf:
     parser: Any
     collected: ExpandedOptions
     http_sections: dict[str, dict[str, Any]]
+    checks: dict[str, ExpandedOptions]
+    without_log_file: frozenset[str]
     identifier: str
     processes: dict[str, tuple[str, ...]]
     indexes: dict[str, int]
@@ -129,6 +134,8 @@ def read(file: str, *, added: str = "") -> ParsedConf:
         parser=reader.parser,
         collected=reader.collected(),
         http_sections=reader.http_sections(),
+        checks=reader.checks(),
+        without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
         indexes=reader.indexes,
@@ -170,6 +177,14 @@ def _with_running_state_dir(reading: ParsedConf, supervisord_user: str) -> Parse
     return reading
 
 
+def _is_log_file(option: object) -> bool:
+    """Return whether Supervisor's value of a `…_logfile` option can be a regular file."""
+    if not isinstance(option, str):
+        return option is not None  # AUTO
+    is_descriptor = option.startswith(("/dev/std", "/dev/fd/", "/proc/"))
+    return not is_descriptor and (os.path.isfile(option) or not os.path.exists(option))
+
+
 class _SingleSectionParser:
     """A view of a parser that lists one section, so that each section can fail separately."""
 
@@ -198,6 +213,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self.errors: list[SupervisorError] = []
         self.indexes: dict[str, int] = {}
         self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
+        self.without_log_file: set[str] = set()
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
         self.has_own_program = False
@@ -233,6 +249,11 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         return collect_http_options(
             self.parser, self.configfile, self.here, self.environ_expansions
         )
+
+    def checks(self) -> dict[str, ExpandedOptions]:
+        if self.parser is None:
+            return {}
+        return collect_checks(self.parser, self.configfile, self.here, self.environ_expansions)
 
     def processes(self) -> dict[str, tuple[str, ...]]:
         groups = getattr(self.configroot.supervisord, "process_group_configs", ())
@@ -293,6 +314,8 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         for config in configs:
             index = process_index(config.name, index_of(config))
             self.indexes[namespec(group_name, config.name)] = index
+            if not any(map(_is_log_file, (config.stdout_logfile, config.stderr_logfile))):
+                self.without_log_file.add(namespec(group_name, config.name))
         if names := tuple(config.name for config in configs if config.autostart):
             self.autostarted[section, group_name] = names
         return configs
