@@ -47,7 +47,7 @@ fast: $(DEV)  ## run the quick tests, which start no supervisord
 setup:  ## install the test tools, as far as your permissions allow (`make test` does this too)
 	@$(MAKE) --no-print-directory --jobs=4 \
 	  setup-python setup-java setup-go setup-http setup-cpp setup-page setup-net setup-top setup-nats \
-	  setup-supervisor
+	  setup-supervisor setup-notify
 
 # A tool that cannot be installed does not stop the run: the test runner reports it as missing.
 setup-%:
@@ -127,6 +127,7 @@ live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"
 
 live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with longer and more frequent faults
 	@sh $(SETUP) net
+	@sh $(SETUP) notify
 	@sh $(SETUP) page
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp

@@ -10,6 +10,7 @@
 #   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy and the OpenAPI tools
 #   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
 #   setup.sh top   tmux, for the tests of `supvisors top`
+#   setup.sh notify  systemd-notify, for the tests of health checks
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
@@ -150,6 +151,18 @@ unpack() {
     ) 9>$APT_LOCK
 }
 
+# Installing systemd would add an init system. The program needs only systemd's private library.
+unpack_systemd_notify() {
+    [ ! -e "$PEERS/systemd-notify" ] || return 0
+    unpack systemd usr/bin/systemd-notify systemd libsystemd-shared libip4tc2 libkmod2 || return 1
+    place=$PWD/$PEERS/systemd
+    libraries=$(find "$place" -name 'lib*.so*' -printf '%h\n' | sort -u | paste -sd:)
+    printf '#!/bin/sh\nLD_LIBRARY_PATH="%s" exec "%s" "$@"\n' \
+        "$libraries" "$place/usr/bin/systemd-notify" >"$place/wrapper"
+    chmod +x "$place/wrapper"
+    "$place/wrapper" --version >/dev/null && mv "$place/wrapper" "$PEERS/systemd-notify"
+}
+
 # They have an environment of their own: they want another typer than our users get.
 install_openapi_tools() {
     [ ! -e "$PEERS/openapi/bin/openapi-python-client" ] || return 0
@@ -221,8 +234,12 @@ package)
         say "python3-venv is missing; as root, run 'apt-get install python3-venv'"
     ;;
 top) ensure tmux tmux ;;
+notify)
+    command -v systemd-notify >/dev/null || unpack_systemd_notify ||
+        say "systemd-notify is missing; as root, run 'apt-get install systemd'"
+    ;;
 nats) unpack nats usr/sbin/nats-server nats-server || say "could not download Debian's nats-server" ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | package | top | nats | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | package | top | notify | nats | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

@@ -192,6 +192,7 @@ REQUIREMENTS = {
         f"{_apt('iproute2')}, and allow unprivileged user namespaces",
     ),
     "tmux": Requirement("tools", _programs("tmux"), _apt("tmux")),
+    "systemd-notify": Requirement("tools", _programs("systemd-notify"), _apt("systemd")),
     "curl": Requirement("tools", _programs("curl"), _apt("curl")),
     "openssl": Requirement("tools", _programs("openssl"), _apt("openssl")),
     "node": Requirement("tools", _programs("node"), _apt("nodejs")),

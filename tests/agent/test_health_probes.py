@@ -1,0 +1,115 @@
+"""The counting of failures, and single attempts against real servers and commands."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pwd
+import ssl
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from supvisors.agent.checks.probes import AttemptError, probe_command, probe_http, probe_tcp
+from supvisors.agent.checks.schedule import FailureCounts, PauseDetector, first_delay_s
+from supvisors.runs import CheckOutcome
+from tests.live.harness import alive, wait_for
+from tests.ports import free_port
+
+
+def fail(
+    counts: FailureCounts, began_s: float = 10, resumed_s: float = 0, *, is_unmet: bool = False
+) -> CheckOutcome | None:
+    return counts.fail(
+        "liveness", began_s=began_s, resumed_s=resumed_s, has_unmet_requires=is_unmet
+    )
+
+
+def test_only_consecutive_failures_reach_the_limit() -> None:
+    counts = FailureCounts({"liveness": 2, "memory_limit": 2})
+    assert fail(counts) is None
+    assert counts.succeed("liveness") is None
+    assert [fail(counts), fail(counts)] == [None, CheckOutcome.FAILED]
+    assert counts.succeed("memory_limit") is None
+    assert counts.succeed("liveness") is CheckOutcome.RECOVERED
+
+
+def test_pause_and_unmet_requires_reset_the_failure_count() -> None:
+    counts = FailureCounts({"liveness": 2})
+    assert [fail(counts), fail(counts, is_unmet=True), fail(counts)] == [None] * 3
+    pauses = PauseDetector(9)
+    assert [pauses.observe(at_s) for at_s in (9.5, 10, 20, 20.5)] == [9, 9, 20, 20]
+    assert [fail(counts, 10, 20), fail(counts, 21, 20)] == [None, None]
+    assert fail(counts, 22, 20) is CheckOutcome.FAILED
+
+
+def test_first_attempts_are_spread_over_the_period() -> None:
+    seconds = [int(first_delay_s(f"shop:web_{number}", 10)) for number in range(500)]
+    assert all(25 <= seconds.count(second) <= 75 for second in range(10))
+
+
+def ask_http(response: bytes, context: ssl.SSLContext | None = None) -> str:
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if (await reader.readuntil(b"\r\n\r\n")).startswith(b"GET /a?b HTTP/1.1\r\nHost: local"):
+            writer.write(response)
+        writer.close()
+
+    async def ask() -> str:
+        port = free_port()
+        async with await asyncio.start_server(respond, "127.0.0.1", port, ssl=context):
+            return await probe_http(f"http{'s' if context else ''}://localhost:{port}/a?b")
+
+    return asyncio.run(ask())
+
+
+@pytest.mark.parametrize(
+    ("response", "failure"),
+    [
+        (b"HTTP/1.0 200 OK\r\n", ""),
+        (b"HTTP/1.1 302 Found\r\nLocation: http://localhost:1/\r\n\r\n", ""),
+        (b"HTTP/1.1 400 secret\r\n\r\n", "status 400"),
+        (b"HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n", "status 503"),
+        (b"", "the response is not HTTP"),
+        (b"x" * 70_000, "the response is not HTTP"),
+    ],
+    ids=["ok", "redirect", "error", "interim", "empty", "endless line"],
+)
+def test_http_check_passes_for_a_status_from_200_to_399(response: bytes, failure: str) -> None:
+    assert ask_http(response) == failure
+
+
+@pytest.mark.needs("openssl")
+def test_https_check_accepts_any_certificate(tmp_path: Path) -> None:
+    pem = tmp_path / "both.pem"
+    command = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=other -keyout - -out -"
+    pem.write_bytes(subprocess.run(command.split(), capture_output=True, check=True).stdout)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(pem)
+    assert ask_http(b"HTTP/1.1 204 No Content\r\n\r\n", context) == ""
+
+
+def test_closed_port_fails_but_an_impossible_port_is_no_result() -> None:
+    assert asyncio.run(probe_tcp(f"localhost:{free_port()}")) == "connection refused"
+    with pytest.raises(AttemptError, match="80100 is not a port"):
+        asyncio.run(probe_tcp("127.0.0.1:80100"))
+
+
+def run_command(script: str, uid: int) -> tuple[str, str]:
+    output = bytearray()
+    failure = asyncio.run(probe_command(["bash", "-c", script], {"OWN": "1"}, uid, output))
+    return failure, output.decode()
+
+
+def test_exit_of_a_command_kills_the_other_process_groups_of_its_session() -> None:
+    failure, output = run_command("set -m; sleep 1000 & echo $!; exit 3", os.geteuid())
+    assert failure == "exit code 3"
+    wait_for(lambda: not alive(int(output)), "the forked process is killed")
+
+
+@pytest.mark.needs("root")
+def test_command_runs_as_the_user_of_the_program_without_our_environment() -> None:
+    user = pwd.getpwnam("nobody")
+    script = "id -u; id -G; pwd; tr '\\0' '\\n' < /proc/$$/environ | cut -d= -f1"
+    _, output = run_command(script, user.pw_uid)
+    assert output.split() == [str(user.pw_uid), str(user.pw_gid), "/", "PATH", "OWN"]
