@@ -15,6 +15,7 @@
     make bench ARGS=joining         clients that join a cluster of 10,000 processes, a minute
     make bench ARGS=door            the HTTP server: cost, latency and attacks, seven minutes
     make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux
+    make bench ARGS=checks          500 TCP checks, and the start after readiness, five minutes
     make bench ARGS="--quick"       a tenth of the samples, to see that it works
 
 Every figure that is quoted is measured side by side with its reference in the same run, on
@@ -38,6 +39,7 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from bench import (
     burst,
+    checks,
     clients,
     commands,
     event_stages,
@@ -91,6 +93,7 @@ def main(argv: list[str] | None = None) -> int:
             "commands": lambda: commands.report(directory, samples=samples),
             "clients": lambda: clients.report(score, rounds=ROUNDS, messages=300_000 // divisor),
             "door": lambda: http_server.report(score, directory, samples, seconds=30 // divisor),
+            "checks": lambda: checks.report(score, directory, 2 * samples, starts=20 // divisor),
             "top": lambda: top.report(seconds=30 // divisor),
             "way": lambda: event_stages.report(score, directory, sources, samples),
             "start": lambda: event_stages.report_start(
