@@ -236,6 +236,16 @@ def test_keyboard_alone_reaches_all_views_and_stops_a_process(tab: Tab, shop: Sh
     assert not tab.dialog.count()
 
 
+def test_ui_stops_and_starts_all_applications(tab: Tab, shop: Shop) -> None:
+    tab.header.get_by_role("link", name="Cluster").click()
+    for label, count in (("Stop all applications", 0), ("Start all applications", 1)):
+        tab.button(label).click()
+        expect(tab.dialog).to_contain_text("shop:web_10")
+        tab.dialog.get_by_role("button", name=label).click()
+        finish(tab, label)
+        assert [len(shop.places(name)) for name in SERVICES] == [count] * len(SERVICES)
+
+
 def test_ui_reloads_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop: Shop) -> None:
     (shop.cluster.directory / "rules.xml").write_text(RULES.replace(">3<", ">7<"))
     tab.header.get_by_role("link", name="Cluster").click()

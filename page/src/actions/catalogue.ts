@@ -141,7 +141,21 @@ export function hostActions(name: string): Action[] {
 
 export function clusterActions(): Action[] {
   const stops = "Every program on every host stops, in the order that the rules define.";
-  return [
+  const actions: Omit<Action, "title" | "params">[] = [
+    {
+      label: "Start all applications",
+      command: "restart_sequence",
+      dryRun: ["plan_start_all", {}],
+      consequence:
+        "Every application that has a start sequence starts, even if an operator has stopped it.",
+    },
+    {
+      label: "Stop all applications",
+      command: "stop_all_applications",
+      dryRun: ["plan_stop_all", {}],
+      consequence:
+        "Every managed application stops, and stays stopped until an operator starts it.",
+    },
     {
       label: "Reload rules",
       command: "reload_rules",
@@ -159,7 +173,8 @@ export function clusterActions(): Action[] {
       phrase: `shut down cluster of ${seenBy.value}`,
       consequence: `${stops} Then every supervisord exits. You cannot start them again from the web UI.`,
     },
-  ].map((action) => ({ ...action, title: action.label, params: {} }));
+  ];
+  return actions.map((action) => ({ ...action, title: action.label, params: {} }));
 }
 
 /** Label, strategy, and what it does to each conflict. */
