@@ -54,6 +54,14 @@ class Demo:
     def has(self, word: str) -> bool:
         return re.search(word, self.text(), re.M) is not None
 
+    def check_order(self, *patterns: str) -> None:
+        """Assert that the output matches these patterns, one after the other."""
+        position = 0
+        for pattern in patterns:
+            found = re.compile(pattern).search(self.text(), position)
+            assert found, f"{pattern} in its place\n{self.text()}"
+            position = found.end()
+
     def frozen(self) -> list[int]:
         """Return which of its processes are stopped by SIGSTOP."""
         return [pid for pid in self.descendants() if _state(pid) == "T"]
@@ -105,10 +113,10 @@ def test_demo_shows_all_kinds_of_programs_and_exits_after_its_time_limit(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
     began = time.monotonic()
-    demo = Demo(tmp_path, "--addresses", "1", "--seconds", "20", "--pause", "0")
+    demo = Demo(tmp_path, "--addresses", "1", "--seconds", "24", "--pause", "0")
     demos.append(demo)
     assert demo.process.wait(TIMEOUT_S) == 0, demo.text()
-    assert time.monotonic() - began >= 20
+    assert time.monotonic() - began >= 24
 
     for shown in (
         r"supvisors .*INITIALIZATION",
@@ -134,21 +142,27 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
     demos.append(demo)
     wait_for(lambda: demo.has("all demo steps are done"), demo.text, timeout_s=150)
     in_order = (
-        r"supvisors .*OPERATION",
+        r">>> +shop:web_1 and shop:web_2 cannot start until the database passes",
+        r">>> +the database is ready, so Supvisors has started shop:web_1 and shop:web_2",
         r"event +office:reports +STOPPED",
         r">>> +the demo kills beta",
         r"address +beta +SILENT",
         r">>> +shop:database now runs on gamma",
+        r">>> +shop:web_2 cannot start until the database passes",
+        r">>> +the database is ready, so Supvisors has started shop:web_2",
         r">>> +the demo brings beta back",
         r"address +beta +RUNNING",
         r"supvisors .*CONCILIATION",
         r">>> +the demo has resolved the conflict",
     )
-    position = 0
-    for shown in in_order:
-        found = re.compile(shown).search(demo.text(), position)
-        assert found, f"{shown} in its place\n{demo.text()}"
-        position = found.end()
+    demo.check_order(*in_order)
+    demo.check_order(r"supvisors .*OPERATION", r"event +office:reports +STOPPED")
+    for host in ("beta", "gamma"):
+        demo.check_order(
+            rf"health +shop:database +WAITING +on {host}",
+            rf"health +shop:database +READY +on {host}",
+            rf"event +shop:web_2 +STARTING +on {host}",
+        )
     # a program on all hosts is shown with all, and without the lost one
     assert demo.has(r"process +station:camera +RUNNING +on alpha, beta, gamma$")
     assert demo.has(r"process +station:camera +RUNNING +on alpha, gamma$")

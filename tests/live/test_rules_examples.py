@@ -18,6 +18,7 @@ from lxml import etree
 
 from supvisors.cli.conf.starter_rules import starter_rules, with_example
 from supvisors.cli.demo import shop
+from supvisors.model import CheckKind
 from supvisors.rules import ClusterRules, parse_rules
 from tests.cli.harness import run
 from tests.live.cluster import EVERY_S, LONG, QUICK, Cluster, cluster
@@ -139,7 +140,9 @@ class Example:
             for name in names:
                 seconds = 1000 if f"{group}:{name}" in self.services else 0.3
                 lines += [f"[program:{group}-{name}]", f"process_name = {name}"]
-                lines += [f"command = sleep {seconds}", "startsecs = 0"]
+                check = self.rules.process(group, name).readiness
+                output = check.target if check and check.kind is CheckKind.LOG else ""
+                lines += [f"command = sh -c 'echo {output}; exec sleep {seconds}'", "startsecs = 0"]
                 lines += ["autostart = false", "autorestart = false"]
         return "\n".join(lines)
 

@@ -74,7 +74,8 @@ def demo(
 
     Each host is a real supervisord with a Supvisors agent and sample programs. In the web UI, you
     watch the demo stop a program, kill a host so that its database moves to another host, and
-    resolve a conflict caused by a program that runs twice.
+    resolve a conflict caused by a program that runs twice. The database needs a few seconds to
+    become ready, and the web servers wait for it, both at the start and after the failover.
 
     With --no-page, the demo runs the same steps and prints all events instead.
 

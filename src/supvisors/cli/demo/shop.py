@@ -23,7 +23,10 @@ def _log_loop(line: str) -> str:
 SCRIPTS: Final = {
     "shop": {
         "loader": "echo loading the price list; sleep 1; echo 1204 prices loaded",
-        "database": f"echo ready for connections; {_log_loop('checkpoint $n written')}",
+        "database": (
+            "echo replaying the journal; sleep 3; echo ready for connections; "
+            + _log_loop("checkpoint $n written")
+        ),
         "web_1": _log_loop("GET /basket/$n 200"),
         "web_2": _log_loop("GET /article/$n 200"),
     },
@@ -36,6 +39,11 @@ SCRIPTS: Final = {
 
 RULES: Final = """\
 <root>
+  <model name="web">
+    <start_sequence>2</start_sequence>
+    <requires>:database</requires>
+    <expected_loading>15</expected_loading>
+  </model>
   <application name="shop">
     <start_sequence>1</start_sequence>
     <running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
@@ -49,10 +57,12 @@ RULES: Final = """\
       <required>true</required>
       <addresses>{database}</addresses>
       <expected_loading>40</expected_loading>
+      <readiness log="ready for connections"/>
     </program>
-    <program pattern="web_">
-      <start_sequence>3</start_sequence>
-      <expected_loading>15</expected_loading>
+    <program name="web_1"><reference>web</reference></program>
+    <program name="web_2">
+      <reference>web</reference>
+      <addresses>{database}</addresses>
     </program>
   </application>
   <application name="office">

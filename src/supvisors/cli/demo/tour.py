@@ -1,4 +1,4 @@
-"""The steps of the demo: a manual stop, a failover and a conflict.
+"""The steps of the demo: an ordered start, a manual stop, a failover and a conflict.
 
 The user may send any command to the cluster during the tour. If that makes a step fail, the tour
 reports the failure and continues with the next step.
@@ -24,11 +24,17 @@ POLL_S: Final = 0.2
 STEP_TIMEOUT_S: Final = 60.0
 #: How long the first step waits for a browser, as a multiple of the pause between steps.
 BROWSER_WAIT_PAUSES: Final = 10
+WEB_SERVERS: Final = ("web_1", "web_2")
 
 
 def _running_hosts(status: StatusBody, name: str) -> list[str]:
     running = (each for each in status["processes"] if each["statename"] == "RUNNING")
     return next((each["addresses"] for each in running if each["process_name"] == name), [])
+
+
+def _database_hosts(status: StatusBody) -> set[str]:
+    """Return the hosts on which the database has a process, whether it is ready or not."""
+    return {each["address"] for each in status["health"] if each["process_name"] == "database"}
 
 
 def _has_browser(host: SupervisordHost) -> bool:
@@ -85,7 +91,8 @@ class DemoTour:
                 await asyncio.sleep(POLL_S)
 
     async def run(self) -> None:
-        """Run each step once. With a single host, run only the first step."""
+        """Run each step once. With a single host, leave out the failover and the conflict."""
+        await self._follow_database(WEB_SERVERS)
         if self._has_web_ui:
             await self._wait_for_browser()
         steps = [self._stop, self._failover, self._conflict]
@@ -112,6 +119,30 @@ class DemoTour:
     def _describe(self, action: str, web_ui_hint: str) -> None:
         self._announce(f"{action}: {web_ui_hint}" if self._has_web_ui else action)
 
+    async def _follow_database(self, web_servers: Sequence[str], lost: str = "") -> None:
+        """Describe the start of the database, and of the web servers that wait for it.
+
+        The description ends early on a timeout, because the user may have stopped these programs.
+
+        Args:
+            lost: the host that the demo has killed, whose last report is out of date.
+        """
+        names = " and ".join(f"shop:{name}" for name in web_servers)
+        with contextlib.suppress(TimeoutError):
+            status = await self.wait_until(lambda now: _database_hosts(now) - {lost})
+            where = min(_database_hosts(status) - {lost})
+            if lost:
+                self._describe(f"shop:database now runs on {where}", "click it to see why")
+            else:
+                self._announce(f"shop:database has started on {where}")
+            if not web_servers:
+                return
+            self._announce(f"{names} cannot start until the database passes its readiness check")
+            await self.wait_until(
+                lambda now: all(set(_running_hosts(now, name)) - {lost} for name in web_servers)
+            )
+            self._announce(f"the database is ready, so Supvisors has started {names}")
+
     async def _stop(self, _status: StatusBody) -> None:
         await self._client.stop_process("office:reports")
         self._describe(f"{self._actor} has stopped office:reports", "click it under Processes")
@@ -123,13 +154,8 @@ class DemoTour:
         )
         self._describe(f"the demo kills {lost.name} and all its programs", "look at the Overview")
         lost.kill()
-        # The user may have stopped the database. The host is restarted in any case.
-        with contextlib.suppress(TimeoutError):
-            status = await self.wait_until(
-                lambda now: set(_running_hosts(now, "database")) - {lost.name}
-            )
-            where = ", ".join(_running_hosts(status, "database"))
-            self._describe(f"shop:database now runs on {where}", "click it to see why")
+        lost_servers = [name for name in WEB_SERVERS if lost.name in _running_hosts(status, name)]
+        await self._follow_database(lost_servers, lost.name)
         await asyncio.sleep(2 * self._pause_s)
         self._announce(f"the demo brings {lost.name} back")
         lost.start()
