@@ -47,7 +47,7 @@ fast: $(DEV)  ## run the quick tests, which start no supervisord
 setup:  ## install the test tools, as far as your permissions allow (`make test` does this too)
 	@$(MAKE) --no-print-directory --jobs=4 \
 	  setup-python setup-java setup-go setup-http setup-cpp setup-page setup-net setup-top setup-nats \
-	  setup-supervisor setup-notify
+	  setup-redis setup-supervisor setup-notify
 
 # A tool that cannot be installed does not stop the run: the test runner reports it as missing.
 setup-%:
@@ -86,7 +86,7 @@ test-browser: setup-python setup-page setup-net  ## test the web UI in Chromium;
 test-netns: setup-python setup-net  ## run the tests in network namespaces (needs root)
 	@$(TEST) --part netns $(ARGS)
 
-test-tools: setup-python setup-http setup-top setup-nats setup-go setup-supervisor  ## run the tests that use tmux, curl, nginx, Prometheus and other programs
+test-tools: setup-python setup-http setup-top setup-nats setup-redis setup-go setup-supervisor  ## run the tests that use tmux, curl, nginx, Prometheus and other programs
 	@$(TEST) --part tools $(ARGS)
 
 test-extended: setup-python  ## run the longest scenarios and the mutants, which also need only Python

@@ -12,6 +12,7 @@
 #   setup.sh top   tmux, for the tests of `supvisors top`
 #   setup.sh notify  systemd-notify, for the tests of health checks
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
+#   setup.sh redis Debian's Redis server, to test readiness checks with a real database
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
 #   setup.sh supervisor   Supervisor 4.2.5 in build/peers, for one test of `make test`
@@ -239,7 +240,11 @@ notify)
         say "systemd-notify is missing; as root, run 'apt-get install systemd'"
     ;;
 nats) unpack nats usr/sbin/nats-server nats-server || say "could not download Debian's nats-server" ;;
+redis)
+    unpack redis usr/bin/redis-server redis-server redis-tools libatomic1 libjemalloc2 liblzf1 ||
+        say "could not download the Debian packages of Redis"
+    ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | package | top | notify | nats | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

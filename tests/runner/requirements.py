@@ -87,7 +87,8 @@ class Requirement:
 
 def find_program(name: str) -> str | None:
     """Return the path of a program in `build/peers` or on the PATH, or None."""
-    folders = [PEERS / each for each in ("", "debian/usr/bin", "debian/usr/sbin", "openapi/bin")]
+    places = ("", "debian/usr/bin", "debian/usr/sbin", "openapi/bin", "redis/usr/bin")
+    folders = [PEERS / each for each in places]
     return shutil.which(name, path=os.pathsep.join([*map(str, folders), *os.get_exec_path()]))
 
 
@@ -197,6 +198,7 @@ REQUIREMENTS = {
     "openssl": Requirement("tools", _programs("openssl"), _apt("openssl")),
     "node": Requirement("tools", _programs("node"), _apt("nodejs")),
     "nginx": Requirement("tools", _programs("nginx"), _apt("nginx")),
+    "redis": Requirement("tools", _programs("redis-server", "redis-cli"), "run 'make setup'"),
     "caddy": Requirement("tools", _programs("caddy"), _apt("caddy")),
     "prometheus": Requirement("tools", _programs("prometheus", "promtool"), _apt("prometheus")),
     "openapi": Requirement(
