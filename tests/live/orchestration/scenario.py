@@ -48,6 +48,7 @@ class Program:
             job with the rules `wait_exit` and `required`.
         autorestart: Supervisor's option, or None for its default.
         has_wrapper: it runs as the child of a shell, with `stopasgroup`.
+        within_s: above 0, the deadline of a readiness check that fails after `hold_readiness`.
     """
 
     namespec: str
@@ -60,6 +61,9 @@ class Program:
     self_fence_s: int = 0
     stop_wait_s: int = 600
     instances: Literal["one", "each"] = "one"
+    is_required: bool = False
+    within_s: int = 0
+    requires: str = ""
 
     @property
     def application(self) -> str:
@@ -72,6 +76,9 @@ class Program:
     def rule(self) -> str:
         """Return the program's element of the rules file."""
         is_init_job = str(self.kind == "init job").lower()
+        is_required = str(self.is_required or self.kind == "init job").lower()
+        readiness = f'<readiness exec="ready" within="{self.within_s}"/>' if self.within_s else ""
+        requires = f"<requires>{self.requires}</requires>" if self.requires else ""
         return f"""
             <program name="{self.name}">
               <addresses>{self.addresses}</addresses>
@@ -79,8 +86,9 @@ class Program:
               <start_sequence>{self.start_sequence}</start_sequence>
               <running_failure_strategy>{self.failure_strategy}</running_failure_strategy>
               <wait_exit>{is_init_job}</wait_exit>
-              <required>{is_init_job}</required>
+              <required>{is_required}</required>
               <self_fence>{self.self_fence_s}</self_fence>
+              {readiness}{requires}
             </program>"""
 
     def section(self, directory: Path) -> str:
@@ -144,6 +152,9 @@ class Scenario:
         """
         rules = ""
         sections = f"[rpcinterface:{plugin}]\nsupervisor.rpcinterface_factory = {plugin}:install\n"
+        if any(program.within_s for program in programs):
+            test = f"test ! -e {self._directory}/$SUPVISORS_PROCESS.unready"
+            sections += f"[supvisors_check:ready]\ncommand = sh -c '{test}'\n"
         for application in dict.fromkeys(program.application for program in programs):
             members = [program for program in programs if program.application == application]
             rules += (
@@ -215,6 +226,13 @@ class Scenario:
 
     def release(self, namespec: str) -> None:
         (self._directory / f"{namespec}.hold").unlink()
+
+    def hold_readiness(self, namespec: str) -> None:
+        """Make the readiness check of a program fail on all hosts, until `release_readiness`."""
+        (self._directory / f"{namespec}.unready").touch()
+
+    def release_readiness(self, namespec: str) -> None:
+        (self._directory / f"{namespec}.unready").unlink()
 
     def _release_all(self) -> None:
         for file in (*self._directory.glob("*.hold"), *self._directory.glob("*/*.hold-spawn")):
@@ -315,6 +333,21 @@ class Scenario:
                 for name in names or self.hosts.names
             ),
             f"{namespec} is shown as {state}",
+        )
+
+    def wait_health(self, namespec: str, *states: str) -> None:
+        """Wait until the connected hosts show these health states, one for each live copy."""
+
+        def shown(name: str) -> list[str]:
+            return sorted(
+                each["statename"]
+                for each in self.hosts.status(name)["health"]
+                if f"{each['application_name']}:{each['process_name']}" == namespec
+            )
+
+        self.wait(
+            lambda: all(shown(name) == sorted(states) for name in self._connected),
+            f"{namespec} is {states}",
         )
 
     def wait_recorded(self, event: Event, namespec: str, count: int = 1) -> None:

@@ -1,0 +1,204 @@
+"""Starts wait for readiness checks and for `requires`, while agents restart and masters change.
+
+The programs run on beta and gamma. Commands are given on gamma, whose agent is never restarted.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Final
+
+import pytest
+
+from tests.cli import harness
+from tests.live.harness import TIMEOUT_S
+from tests.live.orchestration.scenario import Program, Scenario
+
+DB: Final = Program("shop:db", "beta,gamma", within_s=600)
+WEB: Final = Program("shop:web", "gamma", start_sequence=2)
+REPLICAS: Final = replace(DB, instances="each")
+
+
+@dataclass(frozen=True)
+class Operation:
+    """A command that starts two processes, the second only when the first is ready."""
+
+    command: str
+    programs: tuple[Program, ...]
+    are_running: bool = True
+
+
+OPERATIONS: Final = {
+    "start": Operation("start shop", (DB, WEB), are_running=False),
+    "rolling restart": Operation("restart shop:db --rolling 1", (REPLICAS,)),
+    "drain": Operation("drain beta", (DB, replace(DB, namespec="mail:queue"))),
+    "update": Operation("cluster update beta gamma --healthy-time 0 --yes", (REPLICAS,)),
+}
+
+
+def run(scenario: Scenario, line: str) -> subprocess.CompletedProcess[str]:
+    return harness.run(*line.split(), "-c", scenario.hosts.by_name["gamma"].conf)
+
+
+def wait_output(scenario: Scenario, line: str, *facts: str) -> None:
+    """Wait until the output of a command contains all facts, wherever its lines are wrapped."""
+
+    def output() -> str:
+        return " ".join(run(scenario, line).stdout.split())
+
+    try:
+        scenario.wait(lambda: all(map(output().__contains__, facts)), f"'{line}' shows {facts}")
+    except AssertionError as error:
+        error.add_note(output())
+        raise
+
+
+def restart_agent_and_change_master(scenario: Scenario) -> None:
+    master = scenario.wait_master()
+    assert master == "alpha"
+    scenario.restart_agents("beta")
+    scenario.wait_master()
+    scenario.stop_agents(master)
+    scenario.wait_master("beta", "gamma")
+    scenario.start_agents(master)
+    scenario.wait_master()
+
+
+def progress(scenario: Scenario, operation: Operation) -> tuple[int, int]:
+    """Return how many starts and stops the programs have recorded since the operation began."""
+    names = [program.namespec for program in operation.programs]
+    starts = sum(map(scenario.starts, names)) - (2 if operation.are_running else 0)
+    return starts, sum(len(scenario.recorded("stopping", name)) for name in names)
+
+
+@contextmanager
+def held(scenario: Scenario, operation: Operation) -> Iterator[subprocess.Popen[str]]:
+    """Run the command of an operation, whose first new process does not pass its check."""
+    scenario.start(*operation.programs, application_sequence=int(operation.are_running))
+    hosts = scenario.hosts
+    for program in operation.programs:
+        if operation.are_running:
+            copies = 2 if program.instances == "each" else 1
+            scenario.wait_health(program.namespec, *["READY"] * copies)
+            scenario.wait_recorded("started", program.namespec, copies)
+        scenario.hold_readiness(program.namespec)
+    hosts.wait_operation()
+    if "update" in operation.command:
+        hosts.programs += "environment = RELEASE=2\n"  # extends the last program's section
+        for name in ("beta", "gamma"):
+            hosts.write(name, hosts.names)
+    with harness.start(*operation.command.split(), "-c", hosts.by_name["gamma"].conf) as command:
+        try:
+            scenario.wait(lambda: progress(scenario, operation)[0], "the first process starts")
+            yield command
+        finally:
+            command.kill()
+
+
+def assert_second_process_waits(scenario: Scenario, operation: Operation) -> None:
+    expected = (1, int(operation.are_running))
+    scenario.assert_never(
+        lambda: progress(scenario, operation) != expected, "the second process is left alone"
+    )
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_operation_waits_for_readiness_across_agent_restart_and_master_change(
+    scenario: Scenario, name: str
+) -> None:
+    operation = OPERATIONS[name]
+    with held(scenario, operation) as command:
+        wait_output(scenario, "status", "RUNNING (waiting)")
+        restart_agent_and_change_master(scenario)
+        wait_output(scenario, "plans", "waits for its readiness check exec ready")
+        if name == "start":
+            wait_output(scenario, "why shop:db", "its readiness check exec ready")
+            wait_output(scenario, "why shop:web", "it waits for shop:db")
+        assert_second_process_waits(scenario, operation)
+        assert command.poll() is None, command.communicate()
+
+        for program in operation.programs:
+            scenario.release_readiness(program.namespec)
+        output = command.communicate(timeout=TIMEOUT_S)
+        assert command.returncode == 0, output
+    assert {each["statename"] for each in scenario.hosts.status("gamma")["health"]} == {"READY"}
+    scenario.check_eventually(
+        lambda: progress(scenario, operation) == (2, 2 * operation.are_running),
+        "each process has started once",
+    )
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("name", ["rolling restart", "update"])
+def test_operation_fails_at_a_late_process(scenario: Scenario, name: str) -> None:
+    operation = replace(OPERATIONS[name], programs=(replace(REPLICAS, within_s=3),))
+    with held(scenario, operation) as command:
+        output = "".join(command.communicate(timeout=TIMEOUT_S))
+    assert command.returncode == 1, output
+    assert "shop:db" in output
+    assert "readiness" in output
+    restart_agent_and_change_master(scenario)
+    scenario.wait_health("shop:db", "LATE", "READY")
+    assert_second_process_waits(scenario, operation)
+
+    scenario.release_readiness("shop:db")
+    scenario.wait_health("shop:db", "READY", "READY")
+    assert_second_process_waits(scenario, operation)
+
+
+@pytest.mark.long("live-long")
+def test_late_process_fails_its_start_and_blocks_later_programs_until_it_is_ready(
+    scenario: Scenario,
+) -> None:
+    programs = (replace(DB, within_s=3, is_required=True), WEB)
+    operation = replace(OPERATIONS["start"], programs=programs)
+    with held(scenario, operation) as command:
+        output = "".join(command.communicate(timeout=TIMEOUT_S))
+    assert command.returncode == 1, output
+    assert "shop:db" in output
+    assert "readiness check exec ready did not pass within 3 s" in output
+    restart_agent_and_change_master(scenario)
+    wait_output(scenario, "status --failed", "RUNNING (late)")
+    wait_output(scenario, "why shop:db", "readiness check exec ready did not pass")
+    assert_second_process_waits(scenario, operation)
+    assert scenario.running_on("shop:db") == ["beta"]
+
+    scenario.release_readiness("shop:db")
+    scenario.wait_running("shop:web")
+    assert scenario.starts("shop:db") == 1
+
+
+@pytest.mark.long("live-long")
+def test_unmet_requirement_rejects_commands_and_delays_a_recovery(scenario: Scenario) -> None:
+    scenario.start(replace(DB, namespec="store:db"), replace(WEB, requires="store:db"))
+    scenario.wait_running("shop:web")
+    assert run(scenario, "stop store").returncode == 0
+
+    def assert_rejected(line: str) -> None:
+        done = run(scenario, line)
+        assert done.returncode == 1, done
+        for fact in ("shop:web", "requires store:db", "STOPPED", "supvisors start store:db"):
+            assert fact in done.stderr
+
+    for line in ("restart shop", "restart shop:web", "restart shop:web --rolling 1"):
+        assert_rejected(line)
+    scenario.assert_never(lambda: scenario.recorded("stopping", "shop:web"), "shop:web runs")
+
+    scenario.crash("shop:web")
+    restart_agent_and_change_master(scenario)
+    for line in ("status", "why shop:web"):
+        wait_output(scenario, line, "requires store:db, which is STOPPED")
+    assert_rejected("start shop")
+    assert scenario.starts("store:db") == 1
+
+    scenario.hold_readiness("store:db")
+    scenario.supvisors("gamma").start_application("", "store", False)
+    wait_output(scenario, "plans", "shop:web requires store:db, which is RUNNING (WAITING")
+    scenario.assert_never(lambda: scenario.starts("shop:web") > 1, "shop:web waits")
+    scenario.release_readiness("store:db")
+    scenario.wait_running("shop:web")
+    assert scenario.starts("shop:web") == 2
