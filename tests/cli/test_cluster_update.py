@@ -19,7 +19,10 @@ from tests.cli.stub import Stub, refused, serving
 
 Capture = pytest.CaptureFixture[str]
 READING = {"added": [], "changed": ["shop"], "removed": [], "notes": []}
-DONE = {"done": ["shop"], "waiting": [], "problem": "", "starting": [], "failed": [], "groups": []}
+DONE = {
+    "done": ["shop"], "waiting": [], "problem": "", "starting": [], "failed": [], "down": [],
+    "groups": [],
+}  # fmt: skip
 HEALTHY = {
     "name": "shop", "healthy_s": 60.0, "starting": [], "failed": [], "crashes": 0, "last_crash": ""
 }  # fmt: skip

@@ -464,10 +464,11 @@ class RereadBody(TypedDict):
 class GroupHealthBody(TypedDict):
     """The health of one group on one host.
 
-    `healthy_s` is the shortest time for which one of its processes has been RUNNING without a
-    failure, or -1 if none is. `starting` describes the processes that are starting or recovering
-    from a failure, and `failed` those that stay down after one. `crashes` counts the exits with an
-    unexpected status since the group was added, and `last_crash` describes one of them.
+    `healthy_s` is the shortest time for which one of its processes has been RUNNING (or READY, if
+    it has checks) without a failure, or -1 if none is. `starting` describes the processes that are
+    starting or recovering from a failure, and `failed` those that stay down after one, or are LATE
+    or UNHEALTHY. `crashes` counts the exits with an unexpected status since the group was added,
+    and `last_crash` describes one of them.
     """
 
     name: str
@@ -482,8 +483,9 @@ class UpdateBody(TypedDict):
     """The progress of a host's last configuration update. `digest` is empty if there was none.
 
     `done` and `waiting` list groups. `problem` is the error that aborted the update, or empty.
-    `starting` and `failed` describe the processes of the updated groups. `groups` has every group
-    of the host with a process that runs or has failed, whether or not the update changed it.
+    `starting` and `failed` describe the processes of the updated groups, and `down` names those
+    that the update stopped and that have not started here again. `groups` has every group of the
+    host with a process that runs or has failed, whether or not the update changed it.
     """
 
     digest: str
@@ -492,6 +494,7 @@ class UpdateBody(TypedDict):
     problem: str
     starting: list[str]
     failed: list[str]
+    down: list[str]
     groups: list[GroupHealthBody]
 
 

@@ -14,7 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import supervisor.options
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
@@ -24,8 +24,10 @@ from supervisor.xmlrpc import Faults, RPCError
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
-from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns, spawn_error_of
+from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns, spawn_error_of
+from supvisors.runs import HealthState, Phase
 from supvisors.shared.expansion import strict_expansion, without_environment
+from supvisors.shared.run_tracker import RunTracker
 
 #: How long to wait for a process to exit after its SIGKILL was due.
 KILL_TIMEOUT_S: Final = 30
@@ -83,9 +85,13 @@ class GroupUpdate:
 
     Args:
         soon: makes supervisord run its next loop iteration without waiting.
+        tracker: has the results of the health checks.
     """
 
-    def __init__(self, guard: Guard, supervisord: Any, soon: Callable[[], None]) -> None:
+    def __init__(
+        self, guard: Guard, supervisord: Any, soon: Callable[[], None], tracker: RunTracker
+    ) -> None:
+        self._tracker = tracker
         self._guard = guard
         self._supervisord = supervisord
         self._soon = soon
@@ -145,7 +151,14 @@ class GroupUpdate:
                 name for name, process in processes.items() if process.state in starting_states
             ],
             "failed": [f"{name} {why}" for name, p in processes.items() if (why := _failure(p))],
-            "groups": [health for group in groups.values() if (health := _group_health(group))],
+            "down": [
+                name
+                for name in processes
+                if (last := self._tracker.run(name)) and last.phase is Phase.STOPPED_BY_UPDATE
+            ],
+            "groups": [
+                health for each in groups.values() if (health := _group_health(each, self._tracker))
+            ],
         }
 
     def _read(self) -> list[_Step]:
@@ -286,42 +299,55 @@ def _failure(process: Any) -> str:
     return ""
 
 
-def _group_health(group: Any) -> dict[str, Any] | None:
+class _Condition(NamedTuple):
+    """What one process adds to the fields of a `GroupHealthBody`. At most one field is set."""
+
+    healthy_s: float | None = None
+    starting: str = ""
+    failed: str = ""
+
+
+def _condition(hooks: ProcessHooks, tracker: RunTracker, now_s: float) -> _Condition:
+    name = hooks.namespec
+    health = hooks.health
+    run = tracker.run(name)
+    checked = run.health if run is not None else HealthState.NONE
+    is_alive = hooks.process.state in RUNNING_STATES or hooks.reported.again
+    if run is not None and checked in (HealthState.LATE, HealthState.UNHEALTHY):
+        return _Condition(failed=f"{name} is {checked.name} ({run.health_reason})")
+    if not health.has_recovered(now_s):
+        if is_alive:
+            return _Condition(starting=f"{name} to recover (it {health.last_failure})")
+        return _Condition(failed=f"{name} {health.last_failure} and is not running")
+    if checked is HealthState.WAITING:
+        return _Condition(starting=f"{name} to become ready")
+    if checked is HealthState.READY:
+        return _Condition(tracker.health_age_s(name))
+    if health.healthy_since_s is not None:
+        return _Condition(now_s - health.healthy_since_s)
+    return _Condition(starting=name if is_alive else "")
+
+
+def _group_health(group: Any, tracker: RunTracker) -> dict[str, Any] | None:
     """Return a group's uptime, crashes and starting or failed processes, as a `GroupHealthBody`.
 
     Return None if no process of the group runs or has failed.
     """
     now_s = monotonic_ns() / 1e9
-    healthy_s = []
-    starting = []
-    failed = []
-    crashes = 0
-    last_crash = ""
-    for process in group.processes.values():
-        if (hooks := hooks_of(process)) is None:
-            continue
-        name = f"{hooks.group}:{hooks.name}"
-        health = hooks.health
-        is_alive = process.state in RUNNING_STATES or hooks.reported.again
-        if health.crashes:
-            crashes += health.crashes
-            last_crash = f"{name} {health.last_failure}"
-        if not health.has_recovered(now_s):
-            if is_alive:
-                starting.append(f"{name} to recover (it {health.last_failure})")
-            else:
-                failed.append(f"{name} {health.last_failure} and is not running")
-        elif health.healthy_since_s is not None:
-            healthy_s.append(now_s - health.healthy_since_s)
-        elif is_alive:
-            starting.append(name)
-    if not (healthy_s or starting or failed or crashes):
+    members = [hooks for each in group.processes.values() if (hooks := hooks_of(each)) is not None]
+    conditions = [_condition(hooks, tracker, now_s) for hooks in members]
+    healthy_s = [each.healthy_s for each in conditions if each.healthy_s is not None]
+    starting = [each.starting for each in conditions if each.starting]
+    failed = [each.failed for each in conditions if each.failed]
+    crashed = [hooks for hooks in members if hooks.health.crashes]
+    if not (healthy_s or starting or failed or crashed):
         return None
+    last_crash = f"{crashed[-1].namespec} {crashed[-1].health.last_failure}" if crashed else ""
     return {
         "name": group.config.name,
         "healthy_s": round(min(healthy_s, default=-1.0), 1),
         "starting": starting,
         "failed": failed,
-        "crashes": crashes,
+        "crashes": sum(hooks.health.crashes for hooks in crashed),
         "last_crash": last_crash,
     }

@@ -108,8 +108,8 @@ class RunTracker:
         self._rules_digest = ""
         #: The active runs that have a process, and whether that process is RUNNING.
         self._processes: dict[str, bool] = {}
-        #: When each program last became UNHEALTHY, and when it was last restarted for that.
-        self._unhealthy_s: dict[str, float] = {}
+        #: When each program entered its health state, and when it was restarted as UNHEALTHY.
+        self._health_since_s: dict[str, float] = {}
         self._health_restarts_s: dict[str, list[float]] = {}
         #: The runs whose unhealthy process is being stopped, and will then be spawned again.
         self._health_restarting: set[str] = set()
@@ -451,11 +451,14 @@ class RunTracker:
             case CheckOutcome.LATE if is_waiting:
                 self._set_health(namespec, HealthState.LATE, reason)
             case CheckOutcome.FAILED if health in (HealthState.READY, HealthState.LATE):
-                self._unhealthy_s[namespec] = self._monotonic_s()
                 self._set_health(namespec, HealthState.UNHEALTHY, reason)
             case CheckOutcome.RECOVERED if health is HealthState.UNHEALTHY:
                 self._set_health(namespec, HealthState.LATE, self._not_passed_reason(namespec))
         self._refresh_health(namespec)
+
+    def health_age_s(self, namespec: str) -> float:
+        """Return for how long a process has been in its current health state."""
+        return self._monotonic_s() - self._health_since_s.get(namespec, 0.0)
 
     def health_restart_delay_s(self, namespec: str, execution: ExecutionId) -> float | None:
         """Return how long until an UNHEALTHY process may be restarted, or None if it may not."""
@@ -466,7 +469,7 @@ class RunTracker:
             return None
         recent_s = self._recent_health_restarts_s(namespec)
         if len(recent_s) < len(HEALTH_RESTART_DELAYS_S):
-            due_s = self._unhealthy_s.get(namespec, 0.0) + HEALTH_RESTART_DELAYS_S[len(recent_s)]
+            due_s = self._health_since_s.get(namespec, 0.0) + HEALTH_RESTART_DELAYS_S[len(recent_s)]
         else:
             due_s = recent_s[0] + HEALTH_RESTART_WINDOW_S
         return max(0.0, due_s - self._monotonic_s())
@@ -532,6 +535,8 @@ class RunTracker:
 
     def _set_health(self, namespec: str, health: HealthState, reason: str = "") -> None:
         run = self.run(namespec)
+        if run is not None and run.health is not health:
+            self._health_since_s[namespec] = self._monotonic_s()
         if run is not None and (run.health is not health or run.health_reason != reason):
             self._update(namespec, health=health, health_reason=reason)
 

@@ -67,6 +67,13 @@ def restart_agent_and_change_master(scenario: Scenario) -> None:
     scenario.wait_master()
 
 
+def change_last_program(scenario: Scenario) -> None:
+    hosts = scenario.hosts
+    hosts.programs += "environment = RELEASE=2\n"
+    for name in ("beta", "gamma"):
+        hosts.write(name, hosts.names)
+
+
 def progress(scenario: Scenario, operation: Operation) -> tuple[int, int]:
     """Return how many starts and stops the programs have recorded since the operation began."""
     names = [program.namespec for program in operation.programs]
@@ -87,9 +94,7 @@ def held(scenario: Scenario, operation: Operation) -> Iterator[subprocess.Popen[
         scenario.hold_readiness(program.namespec)
     hosts.wait_operation()
     if "update" in operation.command:
-        hosts.programs += "environment = RELEASE=2\n"  # extends the last program's section
-        for name in ("beta", "gamma"):
-            hosts.write(name, hosts.names)
+        change_last_program(scenario)
     with harness.start(*operation.command.split(), "-c", hosts.by_name["gamma"].conf) as command:
         try:
             scenario.wait(lambda: progress(scenario, operation)[0], "the first process starts")
@@ -202,3 +207,17 @@ def test_unmet_requirement_rejects_commands_and_delays_a_recovery(scenario: Scen
     scenario.release_readiness("store:db")
     scenario.wait_running("shop:web")
     assert scenario.starts("shop:web") == 2
+
+
+@pytest.mark.long("live-long")
+def test_update_does_not_pass_a_program_whose_requirement_is_unmet(scenario: Scenario) -> None:
+    scenario.start(Program("store:db"), replace(REPLICAS, within_s=0, requires="store:db"))
+    scenario.wait_recorded("started", "shop:db", 2)
+    assert run(scenario, "stop store").returncode == 0
+    change_last_program(scenario)
+
+    done = run(scenario, f"{OPERATIONS['update'].command} --timeout 10")
+
+    assert done.returncode == 1, done
+    assert "requires store:db, which is STOPPED" in done.stdout
+    assert scenario.running_on("shop:db") == ["gamma"]

@@ -113,6 +113,9 @@ class _Host:
             unproven += group["starting"]
             if 0 <= group["healthy_s"] < healthy_time_s:
                 unproven.append(f"{name} to stay up for {healthy_time_s:g} s")
+        for name, why in report["blocked"].items():
+            if name.partition(":")[0] in self.watched:
+                unproven.append(f"{name} to start again ({why})")
         return "; ".join(failures), ", ".join(unproven)
 
 
@@ -249,7 +252,24 @@ def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str 
 
 
 def _poll(supervisord: Server, names: list[str]) -> dict[str, Any]:
-    return for_each(names, lambda name: server.call_rpc(supervisord, "get_update", name))
+    """Return each host's `get_update` response or `CommandError`.
+
+    The added key `blocked` has the reason for each stopped process that the master cannot start
+    again because of another program. Such a process is in no plan.
+    """
+
+    def poll_host(host: str) -> dict[str, Any]:
+        report = server.call_rpc(supervisord, "get_update", host)
+        is_busy = report["waiting"] or report["starting"]
+        blocked = {
+            name: slot["why"]
+            for name in (() if is_busy else report["down"])
+            for slot in server.call_rpc(supervisord, "why", name)["slots"]
+            if slot["state"] == "blocked_by_failure" and slot["replica"] in ("", host)
+        }
+        return {**report, "blocked": blocked}
+
+    return for_each(names, poll_host)
 
 
 def _applications_with_plans(supervisord: Server) -> set[str] | None:
