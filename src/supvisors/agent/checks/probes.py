@@ -136,7 +136,13 @@ async def _connect_to(address: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     sock = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     try:
-        await asyncio.get_running_loop().sock_connect(sock, (address, port))
+        # A local handshake is normally complete when this call returns. `sock_connect` then gets
+        # its result at once, which saves two iterations of the event loop.
+        code = sock.connect_ex((address, port))
+        if code == errno.EINPROGRESS:
+            await asyncio.get_running_loop().sock_connect(sock, (address, port))
+        elif code:
+            raise OSError(code, os.strerror(code))
         # If nothing listens, the kernel may choose the same local port and connect it to itself.
         if sock.getsockname()[:2] == (address, port):
             raise ConnectionRefusedError(errno.ECONNREFUSED, "connected to itself")

@@ -15,7 +15,7 @@ from supvisors.rules.diagnostics import Diagnostics, join
 
 def health_check_errors(reading: ParsedConf, rules: ClusterRules) -> list[ConfigProblem]:
     """Return an error for each check of a local program that could never run, once per rule."""
-    found: dict[tuple[int | None, str], tuple[str, str, str]] = {}
+    found: dict[tuple[int, str], tuple[str, str, str]] = {}
     for group, names in reading.processes.items():
         managed = rules.application_of(group)
         for name in names:
