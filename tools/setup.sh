@@ -155,11 +155,11 @@ unpack() {
 # Installing systemd would add an init system. The program needs only systemd's private library.
 unpack_systemd_notify() {
     [ ! -e "$PEERS/systemd-notify" ] || return 0
-    unpack systemd usr/bin/systemd-notify systemd libsystemd-shared libip4tc2 libkmod2 || return 1
+    unpack systemd usr/share/doc/systemd systemd libsystemd-shared libip4tc2 libkmod2 || return 1
     place=$PWD/$PEERS/systemd
     libraries=$(find "$place" -name 'lib*.so*' -printf '%h\n' | sort -u | paste -sd:)
     printf '#!/bin/sh\nLD_LIBRARY_PATH="%s" exec "%s" "$@"\n' \
-        "$libraries" "$place/usr/bin/systemd-notify" >"$place/wrapper"
+        "$libraries" "$(find "$place" -path '*/bin/systemd-notify')" >"$place/wrapper"
     chmod +x "$place/wrapper"
     "$place/wrapper" --version >/dev/null && mv "$place/wrapper" "$PEERS/systemd-notify"
 }
