@@ -107,3 +107,20 @@ def test_entries_and_operands_that_this_host_lacks_are_warnings() -> None:
     rules = book(root(application("shop", formula, web)))
     found = lint_rules(rules, {"shop": ["web", "db"], "mail": ["queue"]}, {}, None)
     assert [warning.value for warning in found] == [":bd", "mail:qeue", "stor", "'w.*' and 'bd'"]
+
+
+def crossed(inner: str) -> str:
+    """Return two applications whose first program requires the second program of the other."""
+    return root(
+        application("a", program("x", 1, "b:y", inner), program("y", 2)),
+        application("b", program("x", 1, "a:y", inner), program("y", 2)),
+    )
+
+
+def test_deadlock_of_entries_and_start_sequences_is_an_error() -> None:
+    (error,) = errors_of(crossed("<required>true</required>"))
+    assert all(each in error for each in ("requires a:y", "requires b:y", "after"))
+
+
+def test_crossed_entries_are_valid_if_later_programs_need_not_wait() -> None:
+    assert book(crossed("")).process("a", "x").requires == ("b:y",)

@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from supvisors.model import ProcessRule
+from supvisors.model import ProcessRule, StartingFailureStrategy
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.diagnostics import Diagnostics, join
 
@@ -53,7 +53,9 @@ def check_dependencies(rules: ClusterRules, diagnostics: Diagnostics) -> None:
     for (line, path, entry), problem in late.items():
         hint = "Give the entry a start_sequence that is not higher, or remove it from <requires>"
         diagnostics.add_error(line, path, problem, hint, entry)
-    _report_cycles(graph, diagnostics)
+    _report_cycles(dict(graph), diagnostics)
+    if not late and _find_cycle(graph) is None:
+        _report_deadlocks(rules, graph, diagnostics)
 
 
 def _targets(rules: ClusterRules, own: ManagedApplication, entry: str) -> Iterator[_Node]:
@@ -93,14 +95,50 @@ def _why_late(node: _Node, target: _Node, entry: str) -> str:
     )
 
 
+def _find_cycle(graph: dict[_Node, dict[_Node, str]]) -> list[_Node] | None:
+    """Return rules of which each waits for the next, and the last is the first, or None."""
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        return list(reversed(error.args[1]))
+    return None
+
+
+def _report_deadlocks(
+    rules: ClusterRules, entries: dict[_Node, dict[_Node, str]], diagnostics: Diagnostics
+) -> None:
+    """Report the cycles that consist of both entries and start sequences.
+
+    Only a program that blocks the later ones counts. Others are passed over while they are blocked.
+    """
+    graph = {node: dict(targets) for node, targets in entries.items()}
+    for application in rules.declared:
+        nodes = [_node(application, each) for each in application.programs]
+        for earlier, node in itertools.product(filter(_blocks_later_programs, nodes), nodes):
+            if 0 < earlier.rule.start_sequence < node.rule.start_sequence and earlier in entries:
+                graph.setdefault(node, {}).setdefault(earlier, "")
+    while cycle := _find_cycle(graph):
+        steps = [(node, graph[node][target], target) for node, target in itertools.pairwise(cycle)]
+        waits = (
+            f"{node.path} requires {entry}" if entry else f"{node.path} starts after {target.path}"
+            for node, entry, target in steps
+        )
+        first, entry, _ = next(step for step in steps if step[1])
+        line, path = locate_entry(first.application, first.program, entry)
+        problem = f"these programs wait for each other: {'; '.join(waits)}"
+        hint = "Remove one of the entries from <requires>, or change a start_sequence"
+        diagnostics.add_error(line, path, problem, hint, entry)
+        for node in cycle[1:]:
+            del graph[node]
+
+
+def _blocks_later_programs(node: _Node) -> bool:
+    strategy = node.rule.starting_failure_strategy
+    return node.rule.required and strategy is not StartingFailureStrategy.CONTINUE
+
+
 def _report_cycles(graph: dict[_Node, dict[_Node, str]], diagnostics: Diagnostics) -> None:
-    while True:
-        try:
-            graphlib.TopologicalSorter(graph).prepare()
-        except graphlib.CycleError as error:
-            cycle: list[_Node] = error.args[1][::-1]
-        else:
-            return
+    while cycle := _find_cycle(graph):
         entries = [graph[node][target] for node, target in itertools.pairwise(cycle)]
         first = cycle[0]
         problem = f"these entries form a cycle: {' -> '.join((entries[-1], *entries))}"
