@@ -408,7 +408,7 @@ class Causes:
             is_due = cause.restarts and cause.at_s <= at_s and run.start_s <= cause.known_s
             if is_due and cause not in self._used:
                 yield cause
-        for command in slot.commands if run.origin is not Origin.AGENT else ():
+        for command in slot.commands if self._cluster.is_manual(slot, run) else ():
             if self._is_ending(command, run.host, at_s):
                 yield Cause(Kind.PROGRAM_COMMAND, command.issued_s, source=command)
         for write in self._drains(slot, run, run.start_s):
@@ -461,7 +461,8 @@ class Causes:
         at_s = stopped.stopping_s
         runs = [run for run in slot.runs if run.start_s <= at_s]
         if any(
-            slot.ready_s(run) == NEVER and stopped.start_s <= self._calm_after(run.end_s)
+            (slot.ready_s(run) == NEVER or slot.overdue_s(run) <= at_s)
+            and stopped.start_s <= self._calm_after(min(run.end_s, slot.ready_s(run)))
             for run in runs
         ):
             return True

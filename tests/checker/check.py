@@ -9,6 +9,7 @@ from __future__ import annotations
 from tests.checker.causes import Causes
 from tests.checker.commands import check_commands
 from tests.checker.convergence import check_convergence
+from tests.checker.health import check_health
 from tests.checker.history import History
 from tests.checker.ordering import (
     check_application_order,
@@ -39,7 +40,8 @@ def check(history: History, now_s: float) -> Report:
     check_application_order(cluster, causes, report)
     check_rolling_restarts(cluster, causes, report)
     check_placement(cluster, causes, report)
-    check_commands(cluster, report)
+    check_health(cluster, causes, report)
+    check_commands(cluster, causes, report)
     check_convergence(cluster, causes, report)
     report.violations.sort(key=lambda violation: violation.at_s)
     return report

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from tests.checker.causes import Causes
+from tests.checker.health import has_requirements_met
 from tests.checker.history import NEVER, Action, Command, Ending, Result, Run
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.safety import agent_starts, partition
 from tests.checker.slots import RESTART_ACTIONS, Cluster, Slot
 
 
-def check_commands(cluster: Cluster, report: Report) -> None:
+def check_commands(cluster: Cluster, causes: Causes, report: Report) -> None:
     """Check the response to every command and the work that it promised."""
     for command in cluster.history.commands:
         if command.result is Result.PENDING:
@@ -23,8 +25,8 @@ def check_commands(cluster: Cluster, report: Report) -> None:
                 )
                 report.add(violation, _out_of_contact(cluster, command, run))
         if command.action in RESTART_ACTIONS:
-            _check_restart(cluster, command, report)
-    _check_drains(cluster, report)
+            _check_restart(cluster, causes, command, report)
+    _check_drains(cluster, causes, report)
 
 
 def _out_of_contact(cluster: Cluster, command: Command, run: Run | None) -> Exemption | None:
@@ -129,7 +131,7 @@ def _is_uncontested(cluster: Cluster, slot: Slot, command: Command, until_s: flo
     return not is_contested and not slot.disabled.possibly_set(command.issued_s, until_s)
 
 
-def _check_restart(cluster: Cluster, command: Command, report: Report) -> None:
+def _check_restart(cluster: Cluster, causes: Causes, command: Command, report: Report) -> None:
     slots = [slot for slot in cluster.slots if command in slot.commands]
     if command.result is Result.FAILED and _is_false_failure(cluster, command, slots):
         detail = f"{command} reported a failure, but everything was restarted"
@@ -141,6 +143,9 @@ def _check_restart(cluster: Cluster, command: Command, report: Report) -> None:
     ):
         return
     for slot in slots:
+        is_rolling = command.action is Action.ROLLING_RESTART
+        if is_rolling and not has_requirements_met(cluster, causes, slot):
+            continue  # it keeps running, because it could not start again
         for run in _known_runs(cluster, slot, command):
             if run.is_alive(cluster.now_s) and _is_uncontested(cluster, slot, command, NEVER):
                 detail = f"{command} has not restarted {run}"
@@ -151,7 +156,8 @@ def _may_halt(cluster: Cluster, slot: Slot, command: Command) -> bool:
     """Return whether a slot may have ended a rolling restart by failing to start again."""
     runs = [run for run in slot.runs if run.end_s > command.issued_s]
     is_down = bool(runs) and not slot.alive(cluster.now_s)
-    return is_down or any(run.end_s < NEVER == slot.ready_s(run) for run in runs)
+    is_late = any(slot.overdue_s(run) <= cluster.now_s for run in runs)
+    return is_down or is_late or any(run.end_s < NEVER == slot.ready_s(run) for run in runs)
 
 
 def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> bool:
@@ -175,7 +181,9 @@ def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> 
         if not runs and slot.rule.start_sequence <= 0 and command.action is not Action.RESTART:
             continue
         is_clean = all(
-            run.ending in (None, Ending.STOPPED_BY_AGENT, Ending.COMPLETED) for run in runs
+            run.ending in (None, Ending.STOPPED_BY_AGENT, Ending.COMPLETED)
+            and (run.start_s < issued_s or slot.overdue_s(run) > at_s)
+            for run in runs
         )
         is_clean = is_clean and not any(
             run.is_alive(at_s) and run.start_s < issued_s for run in runs
@@ -190,7 +198,7 @@ def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> 
     return restarted > 0
 
 
-def _check_drains(cluster: Cluster, report: Report) -> None:
+def _check_drains(cluster: Cluster, causes: Causes, report: Report) -> None:
     for slot, run in agent_starts(cluster):
         drain = cluster.drained[run.host].certainly_set(run.start_s)
         if (
@@ -211,6 +219,7 @@ def _check_drains(cluster: Cluster, report: Report) -> None:
                 and not (cluster.is_manual(slot, run) and run.start_s > drain.issued_s)
                 and not slot.disabled.possibly_set(cluster.now_s)
                 and cluster.can_leave(slot, cluster.now_s)
+                and has_requirements_met(cluster, causes, slot)
             ):
                 detail = f"{run} fits elsewhere, and was not moved after {drain}"
                 violation = cluster.overdue(Property.COMMANDS, "drain-unfinished", detail)

@@ -14,6 +14,7 @@ from tests.checker.failures import (
     conciliations,
     updates_s,
 )
+from tests.checker.health import has_requirements_met
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Result, Run
 from tests.checker.ordering import is_blocking
 from tests.checker.report import Exemption, Property, Report, Violation
@@ -73,7 +74,8 @@ def _left_down(
 ) -> Violation:
     detail = f"{slot} is down, although it is wanted by {request} and fits on a host"
     if last is None or last.ending is None:
-        return cluster.overdue(Property.CONVERGENCE, "never-started", detail)
+        kind = "still-blocked" if slot.rule.requires else "never-started"
+        return cluster.overdue(Property.CONVERGENCE, kind, detail)
     detail += f"; its last run: {last.ending.name.lower()} on {last.host} at {last.end_s:.2f} s"
     if last.ending is Ending.COMPLETED:
         return cluster.overdue(Property.JOB_ONCE, "not-run", detail)
@@ -151,6 +153,8 @@ def _may_be_given_up(cluster: Cluster, slot: Slot) -> bool:
 
 def _is_held_up(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
     """Return whether a failure of another program may keep a slot down."""
+    if not has_requirements_met(cluster, causes, slot):
+        return True
     starts_s = [write.issued_s for write in slot.stopped.clearing_writes(cluster.now_s)]
     for failure in causes.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
         is_back = failure.is_loss and cluster.timeline.is_back(failure.run.host, failure.at_s)
@@ -183,12 +187,13 @@ def _can_start(cluster: Cluster, slot: Slot) -> bool:
 
 def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
     """Return whether a required slot certainly blocks nothing at the end of the history."""
-    if slot.alive(cluster.now_s):
-        return True
+    if alive := slot.alive(cluster.now_s):
+        return all(slot.rule.readiness is None or run.passed_s < NEVER for run in alive)
     last = slot.last_ended(cluster.now_s)
     if last is None or last.ending is not Ending.COMPLETED:
         return False
-    return _can_start(cluster, slot) or not causes.unused(slot, cluster.now_s)
+    can_start = _can_start(cluster, slot) and has_requirements_met(cluster, causes, slot)
+    return can_start or not causes.unused(slot, cluster.now_s)
 
 
 def _check_application_strategy(

@@ -13,7 +13,14 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
-from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule, StartingStrategy
+from supvisors.model import (
+    FAILED_HEALTH,
+    ApplicationRule,
+    ConciliationStrategy,
+    HealthState,
+    ProcessRule,
+    StartingStrategy,
+)
 
 NEVER: Final = math.inf
 
@@ -202,17 +209,31 @@ class Ending(Enum):
     FENCED = auto()
 
 
+@dataclass
+class Interval:
+    """A part of a run."""
+
+    start_s: float
+    end_s: float = NEVER
+
+
 @dataclass(eq=False)
 class Run:
     """One execution of a program on one host.
 
-    Supervisor's start retries and `autorestart` continue the same run, and so does the adoption
-    of an orphaned process by the next supervisord.
+    Supervisor's start retries and `autorestart` continue the same run, and so do a health restart
+    and the adoption of an orphaned process by the next supervisord.
 
     Attributes:
         running_s: when it first reached RUNNING.
         stopping_s: when supervisord began to stop it.
         ending: set from `stopping_s` or `end_s` on, whichever comes first.
+        passed_s: when it was first RUNNING and had passed its readiness check, if it has one.
+        late_s: when it first missed the deadline of that check, or failed its liveness check,
+            before `passed_s`.
+        lapses: when it was not ready any more, because it was unhealthy or was spawned again.
+            They are recorded only for programs with a check.
+        health_restarts: each from the stop of an unhealthy process until the next spawn, if any.
     """
 
     program: str
@@ -223,6 +244,10 @@ class Run:
     stopping_s: float = NEVER
     end_s: float = NEVER
     ending: Ending | None = None
+    passed_s: float = NEVER
+    late_s: float = NEVER
+    lapses: list[Interval] = field(default_factory=list)
+    health_restarts: list[Interval] = field(default_factory=list)
 
     def is_alive(self, at_s: float) -> bool:
         return self.start_s <= at_s < self.end_s
@@ -303,6 +328,30 @@ class SupervisordRecorder:
         """Record that a process has reached RUNNING."""
         if run := self._alive(program):
             run.running_s = min(run.running_s, at_s)
+
+    def checked(self, at_s: float, program: str, health: HealthState) -> None:
+        """Record the current health of a program that has a check."""
+        run = self._alive(program)
+        if run is None:
+            return
+        is_lapsed = bool(run.lapses) and run.lapses[-1].end_s == NEVER
+        if health is HealthState.READY:
+            run.passed_s = min(run.passed_s, at_s)
+            if is_lapsed:
+                run.lapses[-1].end_s = at_s
+        elif run.passed_s < NEVER and not is_lapsed:
+            run.lapses.append(Interval(at_s))
+        elif run.passed_s == NEVER and health in FAILED_HEALTH:
+            run.late_s = min(run.late_s, at_s)
+
+    def stopped_unhealthy(self, at_s: float, program: str) -> None:
+        """Record that supervisord has begun to stop a process because it is unhealthy."""
+        if run := self._alive(program):
+            run.health_restarts.append(Interval(at_s))
+
+    def respawned_unhealthy(self, at_s: float, program: str) -> None:
+        """Record the spawn that completes a health restart."""
+        self._latest[program].health_restarts[-1].end_s = at_s
 
     def stopping(self, at_s: float, program: str, ending: Ending) -> None:
         """Record that supervisord has begun to stop a process."""

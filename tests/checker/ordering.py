@@ -80,7 +80,7 @@ def _had_to_precede(cluster: Cluster, slot: Slot, first: Run, run: Run) -> bool:
     moments_s = [at_s + step * cluster.deadlines.message_s for step in (-1, 0, 1)]
     return (
         first.start_s >= moments_s[0]
-        and min(slot.ready_s(first), first.end_s) > at_s
+        and min(slot.ready_s(first), slot.overdue_s(first), first.end_s) > at_s
         and all(run.host in cluster.fitting_hosts(slot, s, slot.failed_hosts) for s in moments_s)
         and not cluster.timeline.has_fault(run.host, at_s, at_s)  # the command may be an old one
         and not slot.disabled.possibly_set(moments_s[0], at_s)
@@ -139,7 +139,7 @@ def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) 
     if any(slot.ready_s(each) <= at_s and each.end_s >= run.start_s for each in slot.runs):
         return ""
     if run.is_alive(at_s) and run.stopping_s > at_s:
-        return "was still starting"
+        return "was still starting" if at_s < slot.overdue_s(run) else ""
     hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
     is_interrupted = run.end_s < before_s and run.ending in HOST_ENDINGS
     can_run = any(not cluster.timeline.has_fault(host, run.end_s, at_s) for host in hosts)

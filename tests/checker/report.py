@@ -16,6 +16,7 @@ class Property(StrEnum):
     JOB_ONCE = "job-once"
     ORDER = "order"
     PLACEMENT = "placement"
+    HEALTH = "health"
     COMMANDS = "commands"
     CONVERGENCE = "convergence"
 

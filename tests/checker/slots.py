@@ -26,6 +26,8 @@ from tests.checker.report import Exemption, Property, Violation
 from tests.checker.timeline import Timeline
 
 LOADING_MAX: Final = 100
+#: How much longer than `within` the master waits for a run whose host never reports it as late.
+START_TIMEOUT_S: Final = 60.0
 APPLICATION_ACTIONS: Final = (
     Action.START_APPLICATION,
     Action.STOP_APPLICATION,
@@ -38,6 +40,14 @@ _STARTS: Final = (
     Action.RESTART_APPLICATION,
 )
 RESTART_ACTIONS: Final = (Action.RESTART, Action.ROLLING_RESTART, Action.RESTART_APPLICATION)
+
+
+def ready_s(rule: ProcessRule, run: Run) -> float:
+    """Return when a run was first ready, or when it completed if that came first or is needed."""
+    completed_s = run.end_s if run.ending is Ending.COMPLETED else NEVER
+    if rule.wait_exit:
+        return completed_s
+    return min(run.running_s if rule.readiness is None else run.passed_s, completed_s)
 
 
 @dataclass(eq=False, kw_only=True)
@@ -78,13 +88,18 @@ class Slot:
 
     def ready_s(self, run: Run) -> float:
         """Return when the start of a run succeeded; an init job must complete for that."""
-        if run.ending is Ending.COMPLETED:
-            return run.end_s if self.rule.wait_exit else min(run.running_s, run.end_s)
-        return NEVER if self.rule.wait_exit else run.running_s
+        return ready_s(self.rule, run)
+
+    def overdue_s(self, run: Run) -> float:
+        """Return from when a run that has not passed its readiness check may count as failed."""
+        if self.rule.readiness is None:
+            return NEVER
+        timeout_s = run.start_s + self.rule.readiness.within_s + START_TIMEOUT_S
+        return min(run.late_s, timeout_s if timeout_s < run.passed_s else NEVER)
 
     def started_s(self, run: Run) -> float:
         """Return when a start by name succeeded, which does not wait for an init job to finish."""
-        return min(run.running_s, self.ready_s(run))
+        return min(run.running_s if self.rule.wait_exit else NEVER, self.ready_s(run))
 
     def duplicates(self, run: Run) -> list[Run]:
         """Return the other runs that were alive at some time during a run."""
@@ -173,7 +188,7 @@ class Cluster:
         )
 
     def quiet_since_s(self, at_s: float) -> float:
-        """Return the time of the last fault, command or unprompted exit up to `at_s`."""
+        """Return the time of the last fault, command, unprompted exit or recovery up to `at_s`."""
         times_s = [command.issued_s for command in self.history.commands]
         for fault in self.history.faults:
             is_over = fault.end_s < NEVER or fault.kind is not FaultKind.HOST_DOWN
@@ -186,6 +201,9 @@ class Cluster:
                 times_s.append(run.start_s)
             if run.ending not in (Ending.STOPPED_BY_AGENT, Ending.START_FAILED):
                 times_s.append(run.end_s)
+            if run.late_s < NEVER:
+                times_s.append(run.passed_s)
+            times_s += [lapse.end_s for lapse in run.lapses]
         return max((each_s for each_s in times_s if each_s <= at_s), default=0.0)
 
     def overdue(self, property_: Property, kind: str, detail: str) -> Violation:

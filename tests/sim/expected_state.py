@@ -147,6 +147,10 @@ def _of_plugins(agents: Mapping[str, Agent], director: Agent) -> list[str]:
             slot = slots.get((name, "")) or slots.get((name, host))
             kept = _facts_in_plugin(instruction)
             wanted = _facts_in_table(slot, host) if slot is not None else set()
+            if slot is None and director.host.setting.workload.rules.is_managed(info.group):
+                # The rule gives this host no replica, but a stop also prevents its `autostart`.
+                desired = director.core._orchestrator.desired.of_slot(name, host)
+                wanted = {"stopped"} if desired.is_stopped else set()
             if intents.get(name) == "disabled":
                 wanted.add("disabled")
             if kept != wanted:

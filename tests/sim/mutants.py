@@ -33,8 +33,11 @@ from supvisors.core.reconciler.model import Slot
 from supvisors.core.records import NO_CAUSE, RULES, CauseKind
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
+from supvisors.runs import RunCommand
+from supvisors.shared.run_tracker import RunTracker
 
 _CALL_ID = "mutant"
+_STOP_BY_COMMAND = RunTracker.stop_by_command
 
 
 def without(path: str, result: object = None) -> type[Core]:
@@ -91,6 +94,20 @@ def ignore_application_sequence(slot: Slot) -> Slot:
     if stop.kind is CauseKind.STOP_ALL:
         stop = replace(stop, kind=CauseKind.STOP_APPLICATION)
     return replace(slot, desired=replace(slot.desired, start=start, stop=stop))
+
+
+def ignore_readiness(slot: Slot) -> Slot:
+    """Treat every RUNNING process as ready."""
+    reports = {
+        host: replace(each, run=each.run and replace(each.run, awaits_readiness=False))
+        for host, each in slot.reports.items()
+    }
+    return replace(slot, reports=reports)
+
+
+def stop_unless_restarting(runs: RunTracker, namespec: str, run: RunCommand | None = None) -> bool:
+    """Replace `RunTracker.stop_by_command`, and ignore a stop during a health restart."""
+    return not runs.is_health_restarting(namespec) and _STOP_BY_COMMAND(runs, namespec, run)
 
 
 def hide_replica_hosts(slot: Slot) -> Slot:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from supvisors.model import ProcessState
+from supvisors.model import HealthState, ProcessState
 from tests.checker.history import Ending, Fault, FaultKind, History, Origin, SupervisordRecorder
 from tests.sim.scheduler import Scheduler
 from tests.sim.workload import Key
@@ -59,6 +59,18 @@ class HostRecorder:
         """Record that an update or a reload has removed programs, after stopping some of them."""
         names = [":".join(key) for key in stopped]
         self._runs.removed(self._scheduler.now_s, map(":".join, keys), names)
+
+    def checked(self, key: Key, health: HealthState) -> None:
+        """Record the current health of a program that has a check."""
+        self._runs.checked(self._scheduler.now_s, ":".join(key), health)
+
+    def stopped_unhealthy(self, key: Key) -> None:
+        """Record the stop with which a health restart begins."""
+        self._runs.stopped_unhealthy(self._scheduler.now_s, ":".join(key))
+
+    def respawned_unhealthy(self, key: Key) -> None:
+        """Record the spawn with which a health restart ends."""
+        self._runs.respawned_unhealthy(self._scheduler.now_s, ":".join(key))
 
     def changed(self, key: Key, state: ProcessState, origin: Origin, ending: Ending | None) -> None:
         """Record a state change.

@@ -147,6 +147,9 @@ def describe(history: History) -> Iterator[str]:
             "required " * rule.required
             + "wait_exit " * rule.wait_exit
             + "each " * (not rule.single)
+            + "readiness " * bool(rule.readiness)
+            + "liveness " * bool(rule.liveness)
+            + "".join(f"requires {entry} " for entry in rule.requires)
         )
         yield (
             f"{name}: sequences {rule.start_sequence}/{rule.stop_rank}, {flags}"
@@ -175,10 +178,20 @@ def _events(history: History) -> Iterator[tuple[float, str]]:
     for each in history.installations:
         if each.ending is not None:
             yield each.end_s, f"{each.program} removed from {each.host}: {each.ending.name}"
+    yield from _run_events(history)
+
+
+def _run_events(history: History) -> Iterator[tuple[float, str]]:
     for run in history.runs:
         name = f"{run.program} on {run.host}"
         ending = run.ending.name if run.ending else ""
         yield run.start_s, f"{name} started by {run.origin.name}"
         yield run.running_s, f"{name} running"
+        yield run.late_s, f"{name} late"
+        yield run.passed_s, f"{name} ready"
+        for lapse in run.lapses:
+            yield lapse.start_s, f"{name} not ready until {lapse.end_s:.2f}"
+        for restart in run.health_restarts:
+            yield restart.start_s, f"{name} health restart, spawned at {restart.end_s:.2f}"
         yield run.stopping_s, f"{name} stopping: {ending}"
         yield run.end_s, f"{name} ended: {ending}"

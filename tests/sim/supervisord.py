@@ -25,7 +25,7 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
-from supvisors.runs import Instructions, ProgramReport, Run, RunCommand
+from supvisors.runs import CheckOutcome, Instructions, ProgramReport, Run, RunCommand
 from supvisors.shared.run_tracker import RunTracker
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
@@ -49,7 +49,8 @@ class Running:
     Attributes:
         change_count: increases with every change, which cancels the actions scheduled earlier.
         cause, restarts: as in `ProcessInfo`.
-        origin, stop: who started it last, and who stopped it last, for the checker.
+        origin, stop: who started it last, and who stopped it last, for the checker. `stop` is None
+            while only a health restart stops it.
     """
 
     change_count: int = 0
@@ -57,7 +58,7 @@ class Running:
     cause: str = ""
     restarts: int = 0
     origin: Origin = Origin.AUTOSTART
-    stop: Ending = Ending.STOPPED_BY_SUPERVISORCTL
+    stop: Ending | None = Ending.STOPPED_BY_SUPERVISORCTL
 
 
 @dataclass
@@ -262,6 +263,32 @@ class Supervisord:
             return ""
         return "ALREADY_STARTED" if self.runs.is_active(name) else "FAILED"
 
+    def record_check(self, key: Key, outcome: CheckOutcome) -> None:
+        """Pass the outcome of an agent's check of the current process to the tracker."""
+        name = ":".join(key)
+        if (run := self.runs.run(name)) is not None:
+            self.runs.record_check(name, run.execution_id, outcome, "connection refused")
+            self._record_health(key)
+            self._publish_reports()
+
+    def restart_unhealthy(self, key: Key) -> None:
+        """Stop an unhealthy process if the tracker allows that. The orphan keeper never does."""
+        name = ":".join(key)
+        run = self.runs.run(name)
+        if run and not self.is_dead and self.runs.restart_unhealthy(name, run.execution_id):
+            self._recorder.stopped_unhealthy(key)
+            is_restart = self.runs.is_health_restarting(name)
+            self._stop_process(key, run.health_reason, None if is_restart else Ending.CRASHED)
+
+    def _is_restarting(self, key: Key) -> bool:
+        return self.tap.known[key].state is S.STOPPING and self._programs[key].stop is None
+
+    def _record_health(self, key: Key) -> None:
+        name = ":".join(key)
+        run = self.runs.run(name)
+        if run is not None and self.runs.instruction(name).has_checks:
+            self._recorder.checked(key, run.health)
+
     def renew(self, since_s: float) -> None:
         """Perform an agent's `renew`, which the orphan keeper ignores."""
         if not self.is_dead:
@@ -358,17 +385,21 @@ class Supervisord:
 
     def _stop(self, key: Key, cause: str, ending: Ending, caller: int | None = None) -> None:
         """Execute Supervisor's own stop, which skips a process that waits for `autorestart`."""
-        if self.tap.known[key].state in (S.STARTING, S.RUNNING, S.BACKOFF):
+        is_awake = self.tap.known[key].state in (S.STARTING, S.RUNNING, S.BACKOFF)
+        if is_awake or self._is_restarting(key):
             self.runs.stop_locally(":".join(key), caller)
             self._stop_process(key, cause, ending)
 
-    def _stop_process(self, key: Key, cause: str, ending: Ending) -> None:
-        """Stop the process of a run that has begun to end; it takes its time."""
+    def _stop_process(self, key: Key, cause: str, ending: Ending | None) -> None:
+        """Stop a process, which takes its time. `ending` is None if the run continues."""
         info = self.tap.known[key]
         self._programs[key].cause = cause
         self._programs[key].stop = ending
         if info.state in (S.BACKOFF, S.EXITED):
             self.change(key, S.STOPPED)
+        elif info.state is S.STOPPING:  # a health restart has already sent the signal
+            self._recorder.changed(key, S.STOPPING, self._programs[key].origin, ending)
+            self._publish_reports()
         else:
             self.change(key, S.STOPPING, pid=info.pid)
             self._schedule_stopped(key)
@@ -378,7 +409,17 @@ class Supervisord:
         self._later(key, delay_s, partial(self._stopped, key))
 
     def _stopped(self, key: Key) -> None:
+        name = ":".join(key)
         self.change(key, S.STOPPED, exit_facts=ExitFacts(signal=15))
+        if not self.runs.is_health_restarting(name):
+            return
+        if self.runs.respawn(name):
+            self._recorder.respawned_unhealthy(key)
+            self._spawn(key)
+        else:
+            self._recorder.changed(key, S.EXITED, self._programs[key].origin, Ending.CRASHED)
+            self.runs.gone(name)
+            self._publish_reports()
 
     def _add_group(self) -> None:
         known = {group for group, _ in self._programs}
@@ -469,6 +510,8 @@ class Supervisord:
                 self._runs(key)
             elif info.state is S.BACKOFF:
                 self.change(key, S.FATAL)
+            elif self._is_restarting(key):
+                self._end(key, expected=False)
             elif info.again:
                 self.change(key, S.EXITED, expected=info.expected, exit_facts=info.exit)
 
@@ -563,4 +606,5 @@ class Supervisord:
             restarts=program.restarts,
             again=again,
         )
+        self._record_health(key)
         self._append(record, before)

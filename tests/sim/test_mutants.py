@@ -12,11 +12,13 @@ from supvisors.core import Core
 from supvisors.core.records import NO_CAUSE
 from supvisors.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.model import RunningFailureStrategy as Strategy
+from supvisors.shared import run_tracker
 from tests.checker.history import Action
 from tests.checker.report import Property
 from tests.sim import mutants
 from tests.sim.baseline import TEST_SEEDS
 from tests.sim.faults import Fault
+from tests.sim.health import LIVENESS, READINESS
 from tests.sim.runs import run_seed, run_world
 from tests.sim.scenarios import SCENARIOS, Scenario
 from tests.sim.workload import Program
@@ -123,6 +125,24 @@ def rule(*hosts: str, strategy: Strategy = Strategy.RESTART_PROCESS) -> ProcessR
 
 
 CRASH_OF_DB: Final = Fault(30.0, "crash", ("gamma", "shop:db"))
+SLOW_TO_BE_READY: Final = Program(ready_after_s=(7.0, 7.0))
+CHECKED: Final = replace(rule("beta", "gamma"), readiness=READINESS)
+TWO_CHECKED: Final = Scenario(
+    rules={"shop:db": CHECKED, "shop:web": replace(CHECKED, start_sequence=2)},
+    programs={"shop:db": SLOW_TO_BE_READY, "shop:web": SLOW_TO_BE_READY},
+    commands=((40.0, "alpha", Action.ROLLING_RESTART, "shop:*"),),
+)
+BLOCKED_FOR_A_WHILE: Final = Scenario(
+    rules={"base:db": CHECKED, "shop:web": replace(rule("gamma"), requires=("base",))},
+    manual=("base",),
+    commands=((30.0, "alpha", Action.START_APPLICATION, "base"),),
+)
+ALWAYS_HANGS: Final = Scenario(
+    rules={"shop:db": replace(rule("gamma"), liveness=LIVENESS)},
+    programs={"shop:db": Program(hangs_after_s=(2.0, 2.0), stop_time_s=(8.0, 8.0))},
+    commands=((1.0, "alpha", Action.UNDRAIN, "beta"),),
+)
+IGNORES_READINESS: Final = mutants.with_slots(mutants.ignore_readiness)
 
 #: The mutants that few seeds reject, each with the failure that it must cause in a scenario.
 SCRIPTED_MUTANTS: Final = {
@@ -179,6 +199,27 @@ SCRIPTED_MUTANTS: Final = {
             colocated=("shop",),
             commands=((30.0, "alpha", Action.START, "shop:web"),),
         ),
+    ),
+    "starts-before-readiness": (IGNORES_READINESS, "order/start", TWO_CHECKED),
+    "rolls-before-readiness": (IGNORES_READINESS, "order/rolling", TWO_CHECKED),
+    "drains-before-readiness": (
+        IGNORES_READINESS,
+        "order/drain",
+        replace(
+            TWO_CHECKED,
+            rules={**TWO_CHECKED.rules, "shop:cache": rule("alpha")},  # it does not move as a whole
+            commands=((40.0, "alpha", Action.DRAIN, "beta"),),
+        ),
+    ),
+    "ignores-requires": (
+        mutants.with_rules(lambda rule: replace(rule, requires=())),
+        "order/requires",
+        BLOCKED_FOR_A_WHILE,
+    ),
+    "never-unblocks": (
+        mutants.with_rules(lambda r: replace(r, requires=tuple(f"{e}:none" for e in r.requires))),
+        "convergence/still-blocked",
+        BLOCKED_FOR_A_WHILE,
     ),
     "has-no-failover": (
         mutants.with_slots(mutants.keep_on_previous_host),
@@ -238,7 +279,33 @@ def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(nam
     assert failure in run_world(scenario.world(core)).failures
 
 
+#: Broken plugins: the failure, the scenario, and the attribute that is replaced, with its value.
+PLUGIN_MUTANTS: Final = {
+    "has-no-limit-of-health-restarts": (
+        "health/restart-limit",
+        ALWAYS_HANGS,
+        (run_tracker, "HEALTH_RESTART_DELAYS_S", (0,) * 7),
+    ),
+    "ignores-a-stop-during-a-health-restart": (
+        "health/after-stop",
+        replace(ALWAYS_HANGS, commands=((47.0, "alpha", Action.STOP, "shop:db"),)),
+        (run_tracker.RunTracker, "stop_by_command", mutants.stop_unless_restarting),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", PLUGIN_MUTANTS)
+def test_deliberately_broken_plugin_fails_a_scenario_that_the_real_plugin_passes(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    failure, scenario, (owner, attribute, value) = PLUGIN_MUTANTS[name]
+    assert run_world(scenario.world()).failures == {}
+    monkeypatch.setattr(owner, attribute, value)
+    assert failure in run_world(scenario.world()).failures
+
+
 def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
     failures = [mutant.failure for mutant in MUTANTS.values()]
     failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
+    failures += [failure for failure, _, _ in PLUGIN_MUTANTS.values()]
     assert {failure.partition("/")[0] for failure in failures} >= set(Property)

@@ -86,6 +86,9 @@ def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
     assert min(steps_s) < 0 < max(steps_s)
     assert {rule.running_failure_strategy for rule in rules} == set(RunningFailureStrategy)
     assert any(rule.start_sequence == 0 for rule in rules)
+    assert all(
+        any(getattr(r, name) for r in rules) for name in ("readiness", "liveness", "requires")
+    )
     assert any(
         first.who == second.who != () and second.at_s < first.at_s + first.for_s
         for world in worlds

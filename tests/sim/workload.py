@@ -39,6 +39,8 @@ class Program:
         exits: it exits by itself, after a time in the range `runtime_s`.
         success: the probability that such an exit is an expected one.
         stop_time_s: the range of the time that it takes to stop.
+        ready_after_s: the range of the time until it passes a readiness check; None for never.
+        hangs_after_s: the same until it then fails a liveness check for good.
     """
 
     autostart: float = 0.0
@@ -48,6 +50,8 @@ class Program:
     success: float = 1.0
     runtime_s: tuple[float, float] = (0.3, 4.0)
     stop_time_s: tuple[float, float] = (0.01, 1.5)
+    ready_after_s: tuple[float, float] | None = (0.0, 0.0)
+    hangs_after_s: tuple[float, float] | None = None
 
 
 _UNMANAGED: Final = Program(autostart=0.7, autorestart="random", start_failures=0.2)
@@ -73,6 +77,7 @@ class Workload:
         labels: the option of that name, by host.
         indexes: by namespec, the index of each process whose name uses `process_num`.
         has_patterns: the rules match the applications by pattern instead of by name.
+        hangs: the probability that a process begins to fail its liveness check, at each attempt.
     """
 
     programs: Mapping[Key, Program]
@@ -90,6 +95,7 @@ class Workload:
     labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: Mapping[str, int] = field(default_factory=dict)
     has_patterns: bool = False
+    hangs: float = 0.0
 
     @cached_property
     def rules(self) -> RuleBook:

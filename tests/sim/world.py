@@ -32,6 +32,7 @@ from tests.sim.failure_detection import ISOLATED_STATES
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
 from tests.sim.floods import with_flood
 from tests.sim.formulas import with_formulas
+from tests.sim.health import CHECK_PERIOD_S, Checks, with_health
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
 from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
@@ -105,22 +106,7 @@ class World:
     ) -> None:
         self._rng = Random(seed)
         self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
-        names = tuple(self.plan.lists)
-        # The text is part of the random seed: changing it changes every recorded run.
-        self.workload = workload or with_placements(
-            with_formulas(
-                with_addresses(
-                    random_workload(
-                        Random(f"site of {seed}"), names, is_busy=not self.plan.has_incidents
-                    ),
-                    names,
-                    seed,
-                ),
-                seed,
-            ),
-            self.plan,
-            seed,
-        )
+        self.workload = workload or self._random_workload(seed)
         if self.plan.may_be_silent:  # there is no master without enough agents
             self.workload = replace(self.workload, quorum=None)
         self._only = only
@@ -168,6 +154,15 @@ class World:
             self.history.clock_offsets.append((0.0, self.hosts[name].skew_s))
         self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
         self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
+        self._checks = Checks(seed, self.scheduler, self.hosts, self.workload)
+
+    def _random_workload(self, seed: int) -> Workload:
+        names = tuple(self.plan.lists)
+        # The text is part of the random seed: changing it changes every recorded run.
+        rng = Random(f"site of {seed}")
+        workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
+        workload = with_formulas(with_addresses(workload, names, seed), seed)
+        return with_health(with_placements(workload, self.plan, seed), seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
@@ -218,6 +213,7 @@ class World:
         if self.workload.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
         self._every(SAMPLE_S, self.clones.sample)
+        self._every(CHECK_PERIOD_S, lambda: self._checks.poll(may_hang=not self.is_healed))
         self._play()
         self._heal()
         self._converge()
@@ -287,6 +283,7 @@ class World:
                 changed_s = self.scheduler.now_s if is_working else run.start_s
                 times_s += [changed_s + UNCHANGED_S, run.end_s + UNCHANGED_S]
         times_s += [command.issued_s + UNCHANGED_S for command in self.history.commands]
+        times_s.append(self._checks.busy_until_s + UNCHANGED_S)
         return max(at_s for at_s in times_s if at_s < recorded.NEVER)
 
     def before(self, agent: Agent, input_: Input) -> None:
