@@ -30,21 +30,7 @@ def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
 
 def has_requirements_met(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
     """Return whether all entries of a slot are certainly met at the end of the history."""
-    return all(_is_met(cluster, causes, name) for name in _required_programs(cluster, slot))
-
-
-def _required_programs(cluster: Cluster, slot: Slot) -> list[str]:
-    """Return the namespecs of all programs for which the entries of a slot stand."""
-    names = []
-    for entry in slot.rule.requires:
-        if ":" in entry:
-            names.append(slot.application + entry if entry.startswith(":") else entry)
-            continue
-        rules = cluster.configuration.programs
-        members = [name for name in rules if name.startswith(f"{entry}:")]
-        sequenced = [name for name in members if rules[name].start_sequence > 0]
-        names += [name for name in members if rules[name].required] or sequenced
-    return names
+    return all(_is_met(cluster, causes, name) for name in cluster.required_programs(slot))
 
 
 def _is_met(cluster: Cluster, causes: Causes, program: str) -> bool:
@@ -59,18 +45,12 @@ def _is_met(cluster: Cluster, causes: Causes, program: str) -> bool:
             for slot in cluster.slots
             if slot.program == program
         )
-    return any(
-        run.program == program
-        and run.ending is None
-        and ready_s(rule, run) <= now_s
-        and all(lapse.end_s <= now_s for lapse in run.lapses)
-        for run in cluster.history.runs
-    )
+    return cluster.was_met(program, now_s, now_s)
 
 
 def _check_requires(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
     at_s = run.start_s
-    for name in _required_programs(cluster, slot):
+    for name in cluster.required_programs(slot):
         rule = cluster.configuration.programs.get(name, ProcessRule())
         runs = [each for each in cluster.history.runs if each.program == name]
         if not any(_may_seem_met(cluster, rule, each, runs, at_s) for each in runs):

@@ -75,7 +75,7 @@ def _is_over(cluster: Cluster, run: Run, at_s: float) -> bool:
 
 
 def _had_to_precede(cluster: Cluster, slot: Slot, first: Run, run: Run) -> bool:
-    """Return whether the first run of an earlier slot came too late, although it had a host."""
+    """Return whether the first run of an earlier slot came too late, although it could start."""
     at_s = run.start_s
     moments_s = [at_s + step * cluster.deadlines.message_s for step in (-1, 0, 1)]
     return (
@@ -84,6 +84,7 @@ def _had_to_precede(cluster: Cluster, slot: Slot, first: Run, run: Run) -> bool:
         and all(run.host in cluster.fitting_hosts(slot, s, slot.failed_hosts) for s in moments_s)
         and not cluster.timeline.has_fault(run.host, at_s, at_s)  # the command may be an old one
         and not slot.disabled.possibly_set(moments_s[0], at_s)
+        and all(cluster.was_met(n, moments_s[0], at_s) for n in cluster.required_programs(slot))
     )
 
 

@@ -145,6 +145,32 @@ class Cluster:
             if 0 < other.rule.start_sequence < slot.rule.start_sequence
         ]
 
+    def required_programs(self, slot: Slot) -> list[str]:
+        """Return the namespecs of all programs for which the entries of a slot stand."""
+        names = []
+        for entry in slot.rule.requires:
+            if ":" in entry:
+                names.append(slot.application + entry if entry.startswith(":") else entry)
+                continue
+            rules = self.configuration.programs
+            members = [name for name in rules if name.startswith(f"{entry}:")]
+            sequenced = [name for name in members if rules[name].start_sequence > 0]
+            names += [name for name in members if rules[name].required] or sequenced
+        return names
+
+    def was_met(self, program: str, since_s: float, until_s: float) -> bool:
+        """Return whether a program was ready, or was a completed init job, throughout a period."""
+        rule = self.configuration.programs.get(program, ProcessRule())
+        runs = [r for r in self.history.runs if r.program == program and r.start_s <= until_s]
+        if rule.wait_exit:
+            return bool(runs) and ready_s(rule, runs[-1]) <= until_s
+        return any(
+            ready_s(rule, run) <= since_s
+            and until_s < min(run.stopping_s, run.end_s)
+            and not any(since_s < each.end_s and each.start_s <= until_s for each in run.lapses)
+            for run in runs
+        )
+
     def reported_s(self, run: Run, event_s: float) -> float:
         """Return by when the master knows of an event of a run."""
         return self.timeline.calm_after(event_s, run.host)

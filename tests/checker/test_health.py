@@ -88,3 +88,14 @@ def test_stop_wins_over_a_health_restart(
     history.run(DB, "alpha", 1, 58, ending).health_restarts = [Interval(48, spawn_s)]
     history.command(action, 50, DB)
     assert history.violations() == expected
+
+
+@pytest.mark.parametrize(("store_s", "expected"), [(1, {"order/start"}), (48, set())])
+def test_optional_program_is_passed_over_only_while_it_is_blocked(
+    store_s: float, expected: set[str]
+) -> None:
+    history = Builder({"base:store": rule(), DB: rule(1, requires=("base",)), WEB: rule(2)})
+    history.run("base:store", "gamma", store_s)
+    history.run(WEB, "beta", 10)
+    history.run(DB, "alpha", 50)
+    assert history.violations() == expected
