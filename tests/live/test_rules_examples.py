@@ -142,8 +142,8 @@ class Example:
                 lines += [f"[program:{group}-{name}]", f"process_name = {name}"]
                 check = self.rules.process(group, name).readiness
                 output = check.target if check and check.kind is CheckKind.LOG else ""
-                lines += [f"command = sh -c 'echo {output}; exec sleep {seconds}'", "startsecs = 0"]
-                lines += ["autostart = false", "autorestart = false"]
+                lines += [f"command = sh -c 'echo {output} && exec sleep {seconds}'"]
+                lines += ["startsecs = 0", "autostart = false", "autorestart = false"]
         return "\n".join(lines)
 
     def cluster(self, directory: Path) -> AbstractContextManager[Cluster]:
