@@ -1,11 +1,10 @@
 // The header of every view: the cluster state, the host that supplies the data, and its age.
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { caller, connect, isTokenLost, retry, tickMs } from "./api/socket";
 import { Clock, State } from "./components/text";
 import {
   clusterState,
-  clusterSummary,
   freshMs,
   freshness,
   hosts,
@@ -17,7 +16,7 @@ import {
   streamProblem,
 } from "./state/cluster";
 import { formatDuration, pluralize, type Tone } from "./state/format";
-import { linkTo, linkToDetail, VIEWS, type View, view } from "./state/route";
+import { linkTo, linkToDetail, TABS, VIEWS, view } from "./state/route";
 import { hostsDown, problems } from "./state/summary";
 
 const ANNOUNCE_PERIOD_MS = 5000;
@@ -186,22 +185,11 @@ function Announcer() {
 }
 
 function Views() {
-  const counts: Partial<Record<View, number>> = {
-    plans: clusterSummary.value.plans.length,
-    conflicts: clusterSummary.value.conflicts.length,
-  };
-  const nav = useRef<HTMLElement>(null);
-  useEffect(() => {
-    // On a phone the row scrolls sideways, so bring the current view into sight.
-    const current = nav.current?.querySelector<HTMLElement>("[aria-current=page]");
-    if (current) nav.current?.scrollTo(current.offsetLeft - innerWidth / 3, 0);
-  }, [view.value]);
   return (
-    <nav aria-label="Views" ref={nav}>
-      {(Object.keys(VIEWS) as View[]).map((name) => (
+    <nav aria-label="Views">
+      {TABS.map((name) => (
         <a key={name} href={linkTo(name)} aria-current={name === view.value && "page"}>
           {VIEWS[name][0]}
-          {counts[name] ? <sup> {counts[name]}</sup> : ""}
         </a>
       ))}
     </nav>

@@ -77,11 +77,13 @@ export function KeyList() {
     <Dialog title="Keyboard shortcuts" close={close}>
       <Pairs
         of={{
-          "g, then": Object.values(VIEWS).map(([title, key]) => (
-            <span class="key" key={key}>
-              <kbd>{key}</kbd> {title}
-            </span>
-          )),
+          "g, then": Object.values(VIEWS)
+            .filter(([, key]) => key)
+            .map(([title, key]) => (
+              <span class="key" key={key}>
+                <kbd>{key}</kbd> {title}
+              </span>
+            )),
           "/": "search; Enter selects the first row",
           e: "show only problems",
           "j k ↓ ↑": "next and previous row; also Page Up, Page Down, Home, End",

@@ -1,9 +1,11 @@
 // The entry point of the web UI.
+import "./style.css"; // first, so that the styles of components override it
 import { effect } from "@preact/signals";
 import { type ComponentChildren, type FunctionComponent, options, render } from "preact";
 import { useErrorBoundary } from "preact/hooks";
 import { SentCommands } from "./actions/commands";
 import { keepConnected } from "./api/socket";
+import { onDemand } from "./components/onDemand";
 import { Detail } from "./detail/Detail";
 import { Header, headline } from "./Header";
 import { KeyList, onKeyDown } from "./keys";
@@ -19,7 +21,6 @@ import { Processes } from "./views/Processes";
 import { Settings } from "./views/Settings";
 import { Timeline } from "./views/Timeline";
 import { WhatIf } from "./views/WhatIf";
-import "./style.css";
 
 const BODIES: Record<View, FunctionComponent> = {
   overview: Overview,
@@ -31,6 +32,8 @@ const BODIES: Record<View, FunctionComponent> = {
   conflicts: Conflicts,
   "what-if": WhatIf,
   settings: Settings,
+  logs: onDemand(async () => (await import("./views/Logs")).Logs),
+  application: onDemand(async () => (await import("./views/Application")).Application),
 };
 
 /** An error boundary. Without it, an internal error would leave stale rows that look live. */

@@ -5,7 +5,7 @@ import { stored } from "../api/stored";
 import { notice, showNotice } from "./cluster";
 import type { Filter } from "./entries";
 
-/** Each view with its title, and its key after `g`. */
+/** Each view with its title, and its key after `g` if it has one. */
 export const VIEWS = {
   overview: ["Overview", "o"],
   hosts: ["Hosts", "h"],
@@ -16,14 +16,27 @@ export const VIEWS = {
   conflicts: ["Conflicts", "c"],
   "what-if": ["What if", "i"],
   settings: ["Settings", "s"],
+  logs: ["Logs", ""],
+  application: ["Application", ""],
 } as const;
+
+/** The views in the tab bar. */
+export const TABS = ["overview", "hosts", "applications", "processes", "timeline"] as const;
+
+/** Where the content of former views is now, so that bookmarks keep working. */
+const MOVED = new Map<string, View>([
+  ["plans", "timeline"],
+  ["conflicts", "overview"],
+  ["what-if", "hosts"],
+]);
 
 export type View = keyof typeof VIEWS;
 export type Kind = "host" | "application" | "process";
 
 /** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
-export type Query = Filter &
-  Partial<Record<"show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>>;
+export type Query = Filter & { name?: string } & Partial<
+    Record<"show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>
+  >;
 
 export const look = stored("look");
 export const zone = stored("zone");
@@ -33,7 +46,7 @@ const hash = signal("");
 
 export const view = computed(() => {
   const name = hash.value.slice(2).split("?")[0] ?? "";
-  return (Object.hasOwn(VIEWS, name) ? name : "overview") as View;
+  return (Object.hasOwn(VIEWS, name) ? name : (MOVED.get(name) ?? "overview")) as View;
 });
 
 export const query = computed<Query>(() =>
