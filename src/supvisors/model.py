@@ -47,6 +47,19 @@ class ApplicationState(IntEnum):
     STOPPING = 3
 
 
+class HealthLevel(StrEnum):
+    """The health status of the cluster or of an application, from the best to the worst."""
+
+    HEALTHY = "Healthy"
+    PROGRESSING = "Progressing"
+    DEGRADED = "Degraded"
+    DOWN = "Down"
+
+
+#: The groups of the agent and of the HTTP server.
+OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
+
+
 class ProcessState(IntEnum):
     """State of one process: Supervisor's own names and codes."""
 

@@ -89,6 +89,24 @@ export interface Intent {
   why: string;
 }
 
+export type HealthStatus = "Healthy" | "Progressing" | "Degraded" | "Down";
+
+export interface ClusterProblem {
+  /** The same for as long as the problem lasts, such as "host_down:alpha". */
+  id: string;
+  /** See docs/health-status.md. New causes may be added. */
+  cause: string;
+  /** "host:NAME", "process:NAMESPEC", "application:NAME" or "". */
+  subject: string;
+  title: string;
+  reason: string;
+  /** Those that are down come first. `address` is the new host of one that has moved. */
+  processes: { namespec: string; has_moved: boolean; address: string; reason: string }[];
+  /** How many processes were left out. */
+  more: number;
+  actions: { label: string; command: string; params: Params }[];
+}
+
 export interface ClusterSummary {
   address: string;
   agent: boolean;
@@ -102,6 +120,10 @@ export interface ClusterSummary {
   fenced: string[];
   absent: string[];
   warnings: string[];
+  cluster_health: HealthStatus;
+  application_health: Record<string, HealthStatus>;
+  /** The worst first. */
+  problems: ClusterProblem[];
 }
 
 export interface Snapshot {

@@ -31,6 +31,9 @@ const EMPTY_SUMMARY: ClusterSummary = {
   fenced: [],
   absent: [],
   warnings: [],
+  cluster_health: "Down",
+  application_health: {},
+  problems: [],
 };
 
 export const hosts = new Table<AddressBody>();

@@ -5,7 +5,9 @@ Actual responses must have exactly these keys.
 
 from __future__ import annotations
 
-from typing import Any, NotRequired, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
+
+HealthLevelName = Literal["Healthy", "Progressing", "Degraded", "Down"]
 
 
 class StateBody(TypedDict):
@@ -133,6 +135,40 @@ class CopiesBody(TypedDict):
     hosts: list[CopyBody]
 
 
+class AffectedProcessBody(TypedDict):
+    """A process that a problem affects. `address` is its new host if it has moved."""
+
+    namespec: str
+    has_moved: bool
+    address: str
+    reason: str
+
+
+class ActionBody(TypedDict):
+    """A command that would help with a problem, and its parameters by name."""
+
+    label: str
+    command: str
+    params: dict[str, str | int | bool]
+
+
+class ClusterProblemBody(TypedDict):
+    """The warnings that have one cause, such as a host that is down and its processes.
+
+    `id` stays the same while the problem lasts. `subject` is `host:NAME`, `process:NAMESPEC`,
+    `application:NAME` or empty. `more` is the number of processes that are not listed.
+    """
+
+    id: str
+    cause: str
+    subject: str
+    title: str
+    reason: str
+    processes: list[AffectedProcessBody]
+    more: int
+    actions: list[ActionBody]
+
+
 class StatusBody(TypedDict):
     """A consistent snapshot of the whole cluster."""
 
@@ -148,6 +184,9 @@ class StatusBody(TypedDict):
     rules: dict[str, str]
     notes: list[str]
     warnings: list[str]
+    cluster_health: HealthLevelName
+    application_health: dict[str, HealthLevelName]
+    problems: list[ClusterProblemBody]
     copies: dict[str, CopiesBody]
     now_ms: int
     cluster: NotRequired[ClusterBody]
@@ -170,6 +209,9 @@ class SummaryBody(TypedDict):
     fenced: list[str]
     absent: list[str]
     warnings: list[str]
+    cluster_health: HealthLevelName
+    application_health: dict[str, HealthLevelName]
+    problems: list[ClusterProblemBody]
 
 
 class HistoryEntryBody(TypedDict):

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.diagnosis import diagnose, why_no_master
+from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
@@ -18,7 +19,7 @@ from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, Addres
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
 from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
-from supvisors.model import AddressState, AddressStatus
+from supvisors.model import AddressState, AddressStatus, HealthLevel
 
 #: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
 #: fetches another page.
@@ -305,7 +306,12 @@ class SelfReport:
         vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
-        warnings = diagnose(self._coordinator, self._local, digests=self.digests, now=now)
+        hosts = list(diagnose(self._coordinator, self._local, digests=self.digests, now=now))
+        hosts += map(Finding, self._coordinator.store.warnings)
+        hosts += views.diagnosis.dead_supervisords()
+        down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
+        intents = views.intents()
+        findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
         statuses = self.statuses()
         return ClusterView(
             statuses.supvisors,
@@ -317,17 +323,14 @@ class SelfReport:
             tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
             (
-                *warnings,
-                *self._coordinator.store.warnings,
-                *views.diagnosis.dead_supervisords(),
-                *(() if is_member else views.diagnosis.warnings()),
+                *(each.warning for each in findings if each.warning),
                 *(() if is_member else self._orchestrator.slots.unknown_label_warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,
             self._local.name,
             views.plans(),
-            views.intents(),
+            intents,
             master is not None if is_member else self._coordinator.has_quorum,
             self._absences.all(),
             tuple(self._rules()),
@@ -339,6 +342,7 @@ class SelfReport:
             lease=self.lease(),
             labelled=self._orchestrator.slots.labelled,
             health=statuses.health,
+            findings=findings,
         )
 
     def lease(self) -> LeaseState | None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
+from supvisors.core.findings import Finding
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
@@ -141,6 +142,7 @@ class ClusterView:
         lease: the master lease, if this host is a director in NATS mode and has seen one.
         is_partial: the statuses include last known ones, but `infos` covers only this host.
         health: the health of each process on each host, unless it is NONE; sorted by process.
+        findings: the structured form of the warnings about hosts and processes, and related facts.
     """
 
     supvisors: SupvisorsStatus
@@ -171,6 +173,7 @@ class ClusterView:
     #: For each label, the hosts that have it, in roster order.
     labelled: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     health: tuple[HealthStatus, ...] = ()
+    findings: tuple[Finding, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

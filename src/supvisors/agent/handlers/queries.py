@@ -14,6 +14,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import copies
+from supvisors.agent.handlers.health import health_fields
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
@@ -144,6 +145,7 @@ def status(context: CommandContext) -> object:
         "rules": dict(context.view.rules),
         "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
+        **health_fields(context.view),
         "copies": copies(context),
         "now_ms": time.time_ns() // NS_PER_MS,
         **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
@@ -178,6 +180,7 @@ def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
         warnings=view.warnings,
         stream=stream,
         rules=dict(view.rules).get(view.local, ""),
+        **health_fields(view),
     )
 
 
