@@ -94,7 +94,7 @@ export function KeyList() {
           "?": "show this list",
         }}
       />
-      <div class="controls">
+      <div class="controls choices">
         <button type="button" onClick={close}>
           Close
         </button>

@@ -17,7 +17,7 @@ from playwright.sync_api import Browser, BrowserContext, expect
 from tests.architecture.tree import ROOT
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
-from tests.page.browser import VIEWS, Tab, profile
+from tests.page.browser import SMALL_TARGETS, VIEWS, Tab, profile
 from tests.web.harness import succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")
@@ -32,10 +32,6 @@ DETAILS = {
     "site": "site",
     "application": "application:shop",
 }
-SMALL_TARGETS = """[...document.querySelectorAll(
-        "button, .button, input, select, nav a, [role=rowgroup] > *")]
-    .filter((each) => each.offsetWidth && Math.min(each.offsetWidth, each.offsetHeight) < 44)
-    .map((each) => `too small for a finger: ${each.outerHTML}`)"""
 
 
 @dataclass(frozen=True)
@@ -165,6 +161,52 @@ def test_theme_persists_and_animation_can_be_disabled(
     assert tab.page.evaluate(moving)
     tab.page.emulate_media(reduced_motion="reduce")
     assert not tab.page.evaluate(moving)
+
+
+def test_header_and_filters_take_at_most_a_quarter_of_a_phone(
+    browser: Browser, demo: RunningDemo
+) -> None:
+    with profile(browser, viewport={"width": 390, "height": 844}) as context:
+        tab = Tab(context, demo.link, "overview")
+        for view in ("hosts", "applications", "timeline", "processes?state=FATAL"):
+            tab.go(view)
+            filters = tab.main.get_by_role("search")
+            assert filters.evaluate("(bar) => bar.getBoundingClientRect().bottom") <= 844 / 4, view
+        tab.button("Filters").click()
+        expect(filters.get_by_label("State")).to_have_value("FATAL")
+        expect(filters.get_by_label("State")).to_be_visible()
+
+
+def test_success_fades_and_failure_stays(context: BrowserContext, demo: RunningDemo) -> None:
+    tab = Tab(context, demo.link, "settings?show=process:office:printer")
+    tab.button("Start").click()
+    expect(tab.command_result("Start office:printer")).to_contain_text("failed")
+    tab.go("settings?show=site")
+    tab.button("Reload rules").click()
+    tab.page.get_by_role("alertdialog").get_by_role("button", name="Reload rules").click()
+    tab.page.mouse.move(0, 0)
+    expect(tab.command_result("Reload rules")).to_contain_text("done")
+    tab.page.evaluate("document.documentElement.style.setProperty('--fade-after', '0s')")
+    expect(tab.command_result("Reload rules")).to_have_count(0)
+    expect(tab.command_result("Start office:printer")).to_have_css("opacity", "1")
+
+
+def test_a_view_from_another_build_is_not_run(context: BrowserContext, demo: RunningDemo) -> None:
+    tab = Tab(context, demo.link, "settings")
+    tab.page.evaluate("supvisorsBuild = 'before the upgrade'")
+    tab.go("application?name=shop")
+    expect(tab.main.get_by_role("alert")).to_contain_text("Supvisors was upgraded")
+    tab.button("Reload").click()
+    expect(tab.main).to_contain_text("shop")
+
+
+def test_links_to_former_views_lead_to_their_new_place(
+    context: BrowserContext, demo: RunningDemo
+) -> None:
+    tab = Tab(context, demo.link)
+    for link, title in (("plans", "Timeline"), ("conflicts", "Overview"), ("what-if", "Hosts")):
+        tab.go(link)
+        expect(tab.header.locator("[aria-current=page]")).to_have_text(title)
 
 
 def test_a_visitor_may_shut_the_demo_down(context: BrowserContext, demo: RunningDemo) -> None:

@@ -152,7 +152,7 @@ def test_ui_handles_a_removed_group_and_the_loss_of_the_master(
     expect(tab.detail).to_contain_text("no host has this process")
     expect(tab.button("Restart tool:idle")).to_be_disabled()
     shop.cluster.kill_host("alpha")
-    expect(tab.header).to_contain_text("★ beta")
+    expect(tab.header).to_contain_text("master beta")
     tab.wait_consistent(shop.conf)
 
 

@@ -9,6 +9,7 @@ import { clusterSummary, freshness, isJoined } from "../state/cluster";
 import { useQuery } from "../state/query";
 import type { Action } from "./catalogue";
 import { SentCommands, sendCommand } from "./commands";
+import { CommandIcon, isDestructive } from "./look";
 
 /** The action requested by a keyboard shortcut. Links never trigger one, as they are untrusted. */
 export const pressedByKey = signal<{ place: string; label: string } | null>(null);
@@ -85,10 +86,12 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
           <button
             type="button"
             key={action.label}
+            class={isDestructive(action.command) ? "destructive" : ""}
             aria-disabled={!!disabledReason(action)}
             title={disabledReason(action)}
             onClick={(event) => isDeliberate(event) && press(action)}
           >
+            <CommandIcon command={action.command} />
             {action.label}
           </button>
         ))}
@@ -125,13 +128,13 @@ interface ConfirmationProps {
 
 function Buttons({ action, off, end }: ConfirmationProps) {
   return (
-    <div class="controls">
+    <div class="controls choices">
       <button type="button" autofocus={!!action.dryRun} onClick={() => end()}>
         Cancel
       </button>
       <button
         type="button"
-        class="danger"
+        class={isDestructive(action.command) ? "danger" : "primary"}
         aria-disabled={!!off}
         title={off}
         onClick={(event) => !off && isDeliberate(event) && end(action)}

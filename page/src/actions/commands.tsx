@@ -1,5 +1,6 @@
-// The commands sent from this tab. Each shows its progress and outcome until the user closes it.
+// The commands sent from this tab. Each shows its progress and outcome. A success fades; others stay.
 import { effect, type Signal, signal } from "@preact/signals";
+import { X } from "lucide-preact";
 import { type ApiError, CONNECTION_LOST } from "../api/session";
 import { perform } from "../api/socket";
 import type { Outcome, Plan } from "../api/types";
@@ -83,12 +84,15 @@ function CommandCard({ sent }: { sent: SentCommand }) {
   const plan =
     (tone === "busy" || word === "accepted") &&
     clusterSummary.value.plans.find((each) => isPlanOf(sent.action, each));
-  const close = (event: Event) => {
-    (event.target as Element).closest<HTMLElement>("aside, main")?.focus();
+  const remove = () => {
     sentCommands.value = sentCommands.value.filter((each) => each !== sent);
   };
+  const close = (event: Event) => {
+    (event.target as Element).closest<HTMLElement>("aside, main")?.focus();
+    remove();
+  };
   return (
-    <li class="order">
+    <li class={`order edge-${tone}${word === "done" ? " fades" : ""}`} onAnimationEnd={remove}>
       <div class="scroll" tabIndex={0}>
         <p role="status">
           <b>{sent.action.title}</b> <State name={word} tone={tone} />
@@ -97,11 +101,11 @@ function CommandCard({ sent }: { sent: SentCommand }) {
       </div>
       <button
         type="button"
-        class="small"
+        class="small plain"
         aria-label={`Close: ${sent.action.title}`}
         onClick={close}
       >
-        Close
+        <X />
       </button>
     </li>
   );

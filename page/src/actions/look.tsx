@@ -1,0 +1,47 @@
+// How the button of a command looks.
+import {
+  Ban,
+  CircleCheck,
+  FileCheck,
+  LogIn,
+  LogOut,
+  type LucideIcon,
+  Play,
+  Power,
+  RefreshCcwDot,
+  RotateCw,
+  Shield,
+  ShieldOff,
+  Square,
+} from "lucide-preact";
+
+const ICONS: Record<string, LucideIcon> = {
+  start_process: Play,
+  start_application: Play,
+  restart_sequence: Play,
+  restart_process: RotateCw,
+  restart_application: RotateCw,
+  restart: RotateCw,
+  rolling_restart: RefreshCcwDot,
+  stop_process: Square,
+  stop_application: Square,
+  stop_all_applications: Square,
+  enable: CircleCheck,
+  disable: Ban,
+  drain: LogOut,
+  undrain: LogIn,
+  fence: Shield,
+  unfence: ShieldOff,
+  reload_rules: FileCheck,
+  shutdown: Power,
+};
+
+export function CommandIcon({ command }: { command: string }) {
+  const Icon = ICONS[command];
+  return Icon ? <Icon /> : null;
+}
+
+/** Returns whether a command leaves something stopped or cut off, or interrupts the whole cluster. */
+export const isDestructive = (command: string) =>
+  command.startsWith("stop_") ||
+  ["disable", "drain", "fence", "conciliate", "restart", "shutdown"].includes(command);
