@@ -40,7 +40,7 @@ def state(request: pytest.FixtureRequest, shop: Shop) -> str:
         with suppress(Fault):  # it exits at once
             shop.supervisords["alpha"].rpc().supervisor.startProcess("tool:crash")
         shop.cluster.kill_host("beta")
-        wait_copies(shop.cluster, "shop:db", ["gamma"])
+        wait_copies(shop.cluster, "shop:db", ["gamma"], "alpha", "gamma")
     return str(request.param)
 
 
