@@ -221,7 +221,7 @@ def test_keyboard_alone_reaches_all_views_and_stops_a_process(tab: Tab, shop: Sh
             view.replace("-", " ").capitalize()
         )
     tab.keys("/", *"web", "Enter", "j", "l")
-    expect(tab.detail.get_by_role("log", name="stdout of shop:web_10")).to_be_visible()
+    expect(tab.detail.get_by_role("log", name="output of shop:web_10")).to_be_visible()
     tab.keys("Escape")
     expect(tab.grid("Processes")).to_be_focused()
     tab.keys("k", "x")

@@ -61,17 +61,22 @@ def test_rows_of_a_silent_host_are_marked_as_last_known(
 def test_ui_follows_the_loss_and_return_of_a_host(context: BrowserContext, shop: Shop) -> None:
     tab = Tab(context, shop.admin, "overview?show=process:shop:db")
     pinned = Tab(context, shop.admin, "overview?show=process:shop:db&on=beta")
-    for each in (tab, pinned):
+    merged = Tab(context, shop.admin, "logs?of=shop:*")
+    for each in (tab, pinned, merged):
         expect(each.page.get_by_role("log")).to_contain_text("open at beta")
     shop.cluster.kill_host("beta")
     expect(tab.main.get_by_label("Problems")).to_contain_text(re.compile("beta (is SILENT|died)"))
     expect(tab.main.get_by_label("Hosts")).to_contain_text("SILENTlast seen")
-    expect(tab.page.get_by_role("log")).to_contain_text("moved from beta to gammaopen at gamma")
+    for each in (tab, merged):
+        lines = each.page.get_by_role("log").get_by_role("paragraph")
+        expect(lines).to_contain_text(["open at beta", "moved from beta to gamma", "open at gamma"])
+    expect(merged.main.get_by_title("stdout of shop:db on gamma").last).to_have_text("dbgammaout")
+    merged.page.close()
     expect(pinned.page.get_by_role("log")).to_contain_text(re.compile("cannot be read: .*beta"))
     assert tab.inspect("lost-host") == []
     tab.wait_consistent(shop.conf)
     shop.cluster.start("beta")
-    expect(pinned.page.get_by_role("log")).to_contain_text("the log can be read again")
+    expect(pinned.page.get_by_role("log")).to_contain_text("stdout log can be read again")
     expect(tab.header).to_contain_text("3/3 hosts")
     tab.wait_consistent(shop.conf)
 
