@@ -56,10 +56,6 @@ class HealthLevel(StrEnum):
     DOWN = "Down"
 
 
-#: The groups of the agent and of the HTTP server.
-OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
-
-
 class ProcessState(IntEnum):
     """State of one process: Supervisor's own names and codes."""
 

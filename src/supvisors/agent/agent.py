@@ -299,9 +299,12 @@ class Agent:
         if self._exit_status.done():  # the next agent handles what arrives during shutdown
             return
         now = _now_s()
+        revision = self._core.revision
         outputs = self._core.handle(now, input_)
         for output in outputs:
             self._perform(output)
+        if self._core.revision != revision:
+            self._control_socket.changed()
         if self._checks is not None:
             self._checks.observe(input_)
         if self._trace is not None:
@@ -458,8 +461,7 @@ class Agent:
         if not self._exit_status.done():
             self._router.serve(member, request, respond)
 
-    def _view(self) -> ClusterView:
-        view = self._core.view()
+    def _with_own_warnings(self, view: ClusterView) -> ClusterView:
         # A suspended member ignores the directors, so do not warn that they are unreachable.
         relay_warnings = () if self._core.own_name.is_suspended else self._router.warnings()
         warnings = (*relay_warnings, *view.warnings, *self._host_warnings())
@@ -488,7 +490,7 @@ class Agent:
     def _command_context(self) -> handlers.CommandContext:
         settings = self._config.settings
         return handlers.CommandContext(
-            lambda: self._router.complete_view(self._view()),
+            lambda: self._router.complete_view(self._with_own_warnings(self._core.view())),
             self._core.addresses(),
             self._core.infos,
             self._explain,
@@ -548,7 +550,8 @@ class Agent:
         return SummaryUpdate(self._router.summary(), self._config.settings.event_port)
 
     def _local_summary(self) -> ClusterSummary:
-        return cluster_summary(self._view(), self._events.stream)
+        view = self._router.complete_view(self._with_own_warnings(self._core.brief_view()))
+        return cluster_summary(view, self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
         return metrics(

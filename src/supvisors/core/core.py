@@ -449,6 +449,18 @@ class Core:
         """Return the whole cluster state. The cost grows with the number of processes."""
         return self._report.view()
 
+    def brief_view(self) -> ClusterView:
+        """Return the view for the cluster summary, which is cheap while most processes are well.
+
+        It may lack `processes`, `infos` and the intents that start a process.
+        """
+        return self._report.view(is_brief=True)
+
+    @property
+    def revision(self) -> int:
+        """A number that changes with the reconciler's outcomes, which no event need announce."""
+        return self._orchestrator.views.revision
+
     def statuses(self) -> Statuses:
         """Return the master's name and the last published statuses. Cheaper than `view()`."""
         return self._report.statuses()

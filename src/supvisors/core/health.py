@@ -14,13 +14,13 @@ from typing import Final, NamedTuple
 from supvisors.core.findings import Action, Finding, ProblemCause
 from supvisors.core.view import ClusterView
 from supvisors.model import (
-    OWN_GROUPS,
     ApplicationState,
     HealthLevel,
     HealthState,
     ProcessState,
     SupvisorsState,
 )
+from supvisors.patterns import OWN_GROUPS
 
 #: Further problems are combined into one.
 PROBLEMS_MAX: Final = 50
@@ -60,12 +60,12 @@ class Problem(NamedTuple):
     """The findings that have one cause.
 
     Attributes:
-        id: the same for as long as the problem lasts.
+        key: the same for as long as the problem lasts.
         processes: those that are down come first. `more` is the number that were left out.
         warnings: all the warnings that it stands for. No other problem has them.
     """
 
-    id: str
+    key: str
     cause: ProblemCause
     subject: str
     title: str
@@ -91,7 +91,7 @@ def assess_health(view: ClusterView) -> Health:
     for name in _changing(view):
         levels[name] = HealthLevel.PROGRESSING
         cluster = HealthLevel.PROGRESSING
-    is_any_running = bool(running - OWN_GROUPS)
+    is_any_running = bool(running - OWN_GROUPS.keys())
     for finding in (*view.findings, *_estimated(view)):
         name = finding.namespec.partition(":")[0]
         if name:

@@ -299,8 +299,8 @@ class SelfReport:
             self._processes.health(),
         )
 
-    def view(self) -> ClusterView:
-        """Return the whole cluster state. The cost grows with the number of processes."""
+    def view(self, *, is_brief: bool = False) -> ClusterView:
+        """Return the whole cluster state, or with `is_brief` the part for `Core.brief_view`."""
         now = self._clock.now
         master = self._leadership.master
         vote = self._leadership.vote
@@ -310,16 +310,17 @@ class SelfReport:
         hosts += map(Finding, self._coordinator.store.warnings)
         hosts += views.diagnosis.dead_supervisords()
         down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
-        intents = views.intents()
+        intents = views.intents(is_brief=is_brief)
         findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
-        statuses = self.statuses()
+        # A member estimates the health status from the statuses of its processes, which are few.
+        listed = [] if is_brief and not is_member else list(self._processes)
         return ClusterView(
-            statuses.supvisors,
-            statuses.master,
-            statuses.addresses,
-            statuses.applications,
-            statuses.processes,
-            reports_on(self._processes),
+            self._system_state.status,
+            master.name if master is not None else None,
+            self.addresses(),
+            tuple(self._publisher.applications()),
+            tuple(each.status for each in listed if each.status is not None),
+            reports_on(listed),
             tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
             (
@@ -341,7 +342,8 @@ class SelfReport:
             directors=self._directors.names,
             lease=self.lease(),
             labelled=self._orchestrator.slots.labelled,
-            health=statuses.health,
+            health=self._processes.health(),
+            heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             findings=findings,
         )
 

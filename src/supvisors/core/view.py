@@ -143,6 +143,8 @@ class ClusterView:
         is_partial: the statuses include last known ones, but `infos` covers only this host.
         health: the health of each process on each host, unless it is NONE; sorted by process.
         findings: the structured form of the warnings about hosts and processes, and related facts.
+        heartbeats_ms: the remote and the local time of each host's last heartbeat, in POSIX ms.
+            Those in `addresses` are as old as the last publication.
     """
 
     supvisors: SupvisorsStatus
@@ -174,6 +176,7 @@ class ClusterView:
     labelled: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     health: tuple[HealthStatus, ...] = ()
     findings: tuple[Finding, ...] = ()
+    heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

@@ -49,7 +49,7 @@ def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[str]) -> dict
 
 def _problem_body(problem: Problem) -> dict[str, object]:
     return {
-        "id": problem.id,
+        "id": problem.key,
         "cause": problem.cause.value,
         "subject": problem.subject,
         "title": problem.title,

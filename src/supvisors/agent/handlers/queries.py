@@ -6,6 +6,7 @@ A status that the event interface also publishes is returned with exactly the sa
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -22,6 +23,7 @@ from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, PlanStatus
 from supvisors.model import (
+    AddressStatus,
     ConciliationStrategy,
     ExitFacts,
     HealthState,
@@ -133,7 +135,7 @@ def status(context: CommandContext) -> object:
     return {
         "supvisors": supvisors_state(context),
         "master": master_address(context),
-        "addresses": all_addresses_info(context),
+        "addresses": [_with_last_heartbeat(context.view, each) for each in context.view.addresses],
         "applications": all_applications_info(context),
         "processes": all_process_info(context),
         "health": [body_as_dict(status) for status in context.view.health],
@@ -150,6 +152,14 @@ def status(context: CommandContext) -> object:
         "now_ms": time.time_ns() // NS_PER_MS,
         **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
     }
+
+
+def _with_last_heartbeat(view: ClusterView, status: AddressStatus) -> object:
+    """Return a host's status with the times of its last heartbeat, published or not."""
+    remote_ms, local_ms = view.heartbeats_ms.get(status.address_name, (0, 0))
+    if local_ms > status.local_time_ms:
+        status = replace(status, remote_time_ms=remote_ms, local_time_ms=local_ms)
+    return body_as_dict(status)
 
 
 def _lease(view: ClusterView) -> dict[str, object]:

@@ -22,10 +22,10 @@ from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
+from supvisors.core.state.process_table import in_order
 from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
 from supvisors.model import (
     FAILED_HEALTH,
-    OWN_GROUPS,
     AddressState,
     ApplicationStatus,
     HealthLevel,
@@ -33,6 +33,7 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
+from supvisors.patterns import OWN_GROUPS
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
@@ -58,6 +59,8 @@ class SlotViews(Protocol):
     def cluster(self) -> Cluster: ...
 
     def outcomes(self, namespec: str) -> list[Outcome]: ...
+
+    def irregular(self) -> set[Process]: ...
 
     def split_applications(self) -> Iterator[tuple[str, list[str]]]: ...
 
@@ -112,7 +115,9 @@ class ProcessDiagnosis:
         cluster = self._views.cluster()
         intents = {each.name: each for each in commands if each.kind == "process"}
         unstopped: dict[str, list[str]] = {}
-        for process in self._processes:
+        suspects = self._views.irregular() | self._processes.conflicts
+        suspects.update(each for each in self._processes.unsorted() if _is_suspect(each, failing))
+        for process in in_order(suspects):
             name = process.namespec
             intent = intents.get(name)
             outcomes = self._views.outcomes(name)
@@ -135,6 +140,10 @@ class ProcessDiagnosis:
                 yield down
         yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
         yield from sorted(self._crash_loops())
+        yield from self._splits()
+
+    def _splits(self) -> Iterator[Finding]:
+        """Yield a finding for each application that should run on one host and does not."""
         for name, places in self._views.split_applications():
             where = " and ".join(places)
             warning = (
@@ -426,6 +435,23 @@ class ProcessDiagnosis:
     def _age_s(self, address: Address, timestamp_ns: int) -> float:
         """Return the age of a timestamp that was taken with the clock of a host."""
         return (self._clock.wall_ns - timestamp_ns) / NS_PER_S + address.ahead_ms / 1000
+
+
+def _is_suspect(process: Process, failing: Collection[str]) -> bool:
+    """Return whether the hosts' reports on a process may lead to a finding.
+
+    This is called for every process, so it must stay much cheaper than the diagnosis itself.
+
+    Args:
+        failing: the applications that run and have a failure.
+    """
+    if process.failed_checks or process.forced:
+        return True
+    is_single = process.managed and process.rule.single
+    if process.present:
+        return not is_single and bool(process.absent)
+    is_fatal = process.status is not None and process.status.state is ProcessState.FATAL
+    return is_fatal or (process.managed and (not is_single or process.group in failing))
 
 
 def _about(

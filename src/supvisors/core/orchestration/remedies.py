@@ -15,7 +15,8 @@ from supvisors.core.reconciler.placement import obstacle
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent
-from supvisors.model import OWN_GROUPS, AddressState
+from supvisors.model import AddressState
+from supvisors.patterns import OWN_GROUPS
 
 #: In these states a program starts by itself as soon as it can.
 _WAITING: Final = IN_PROGRESS | {State.BLOCKED, State.ABSENT, State.UNSCHEDULABLE}

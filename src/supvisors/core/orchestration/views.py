@@ -49,6 +49,7 @@ class Views:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
         diagnosis: the source of the warnings.
+        revision: increases whenever an outcome or `is_current` changes.
     """
 
     def __init__(
@@ -70,14 +71,19 @@ class Views:
         self.diagnosis = ProcessDiagnosis(shared, self)
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, Outcome] = {}
+        #: The slots that are neither ready nor at rest because nothing has requested their start.
+        self._irregular: set[Key] = set()
         self.is_current = False
+        self.revision = 0
 
     # --- changes ---------------------------------------------------------------------------
 
     def update(self, changed: Sequence[Outcome]) -> None:
         """Update the plans and published statuses for changed or removed programs."""
+        self.revision += 1
         for outcome in changed:
             slot = outcome.slot
+            self._irregular.discard(slot.key)
             if self._reconciler.get(slot.key) is None:
                 self._progress.forget(slot.namespec, slot.replica)
                 self._plans.forget(slot.key)
@@ -86,6 +92,9 @@ class Views:
                 self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
                 self._show_fenced_runs(slot)
+                status = outcome.status
+                if status.state is not State.READY and status.reason is not Reason.NOT_REQUESTED:
+                    self._irregular.add(slot.key)
         self._publish()
 
     def _show_fenced_runs(self, slot: Slot) -> None:
@@ -118,6 +127,7 @@ class Views:
         """
         if is_current != self.is_current:
             self.is_current = is_current
+            self.revision += 1
             self._progress.invalidate()
         if is_tick:
             self._progress.tick()
@@ -173,8 +183,19 @@ class Views:
         describe_entry = self._reconciler.requirements.describe
         return self._plans.statuses(describe_entry) if self.is_current else ()
 
-    def intents(self) -> tuple[Intent, ...]:
-        """Return the operators' stops, starts, disables and drains that still apply, sorted."""
+    def irregular(self) -> set[Process]:
+        """Return the processes that are changing, have failed, or may be stopped or disabled."""
+        held = {each.name for each in self._desired if each.is_stopped or each.is_disabled}
+        names = held.union(namespec for _, namespec, _ in self._irregular)
+        found = set(filter(None, map(self._processes.find, names)))
+        return found.union(*map(self._processes.members, held))
+
+    def intents(self, *, is_brief: bool = False) -> tuple[Intent, ...]:
+        """Return the operators' stops, starts, disables and drains that still apply, sorted.
+
+        Args:
+            is_brief: starts may be left out, so that regular processes cost nothing.
+        """
         records = list(self._desired)
         found = [
             _intent(record.stop, record.address, "drained")
@@ -182,7 +203,7 @@ class Views:
             if not record.name and record.is_stopped
         ]
         named = {record.name for record in records}
-        for process in self._processes:
+        for process in self.irregular() if is_brief else self._processes.unsorted():
             name = process.namespec
             if process.managed:
                 found += self._intents_of(name)

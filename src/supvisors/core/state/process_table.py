@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
+from itertools import chain
 from operator import attrgetter
 
 from supvisors.core.inputs import ProcessChanged
@@ -88,6 +89,10 @@ class ProcessTable:
             for _, process in sorted(group.items()):
                 yield process
 
+    def unsorted(self) -> Iterator[Process]:
+        """Yield every process, in no particular order."""
+        return chain.from_iterable(group.values() for group in self._groups.values())
+
     def follow(self) -> ChangeFeed:
         """Return a new `ChangeFeed` that collects the managed processes that change from now on."""
         self._feeds.append(ChangeFeed())
@@ -142,7 +147,7 @@ class ProcessTable:
 
     def health(self) -> tuple[HealthStatus, ...]:
         """Return the published health that is not NONE, by process and in address list order."""
-        checked = in_order(p for group in self._groups.values() for p in group.values() if p.health)
+        checked = in_order(process for process in self.unsorted() if process.health)
         return tuple(status for process in checked for _, status in sorted(process.health.items()))
 
     def load_of(self, address: Address) -> int:
