@@ -63,6 +63,8 @@ nav:
       - docs/glossary.md
       - docs/guarantees.md
       - docs/known-issues.md
+      - docs/compatibility.md
+      - CHANGELOG.md
   - Explanation:
       - docs/concepts.md
       - docs/applications.md
@@ -82,4 +84,4 @@ nav:
       - docs/internals/supervisor.md
       - docs/internals/http-server.md
       - docs/internals/web-ui.md
-      - changelog.d/README.md
+      - docs/internals/releasing.md
