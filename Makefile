@@ -129,6 +129,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) net
 	@sh $(SETUP) notify
 	@sh $(SETUP) page
+	@sh $(SETUP) firefox
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page tests/sim/test_topology_moves.py \
