@@ -13,7 +13,6 @@ import { freshness, mirrorCluster, seenBy } from "./state/cluster";
 import { printable } from "./state/format";
 import { look, query, readAddress, VIEWS, type View, view } from "./state/route";
 import { Applications } from "./views/Applications";
-import { Conflicts } from "./views/Conflicts";
 import { Hosts } from "./views/Hosts";
 import { Overview } from "./views/Overview";
 import { Plans } from "./views/Plans";
@@ -29,7 +28,6 @@ const BODIES: Record<View, FunctionComponent> = {
   processes: Processes,
   timeline: Timeline,
   plans: Plans,
-  conflicts: Conflicts,
   "what-if": WhatIf,
   settings: Settings,
   logs: onDemand(async () => (await import("./views/Logs")).Logs),

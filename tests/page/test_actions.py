@@ -152,12 +152,13 @@ def test_drain_does_what_the_what_if_view_predicted(tab: Tab, shop: Shop) -> Non
 
 
 def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> None:
-    tab.go("conflicts")
-    expect(tab.button("Keep oldest")).to_be_disabled()
+    tab.go("overview")
+    expect(tab.button("Keep oldest")).to_have_count(0)
     shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_9")
-    expect(tab.main).to_contain_text(
-        re.compile("shop:web_9 runs +on alpha for .* and on gamma for")
+    expect(tab.main.get_by_label("Problems")).to_contain_text(
+        re.compile("shop:web_9 .*runs on alpha for .*runs on gamma for")
     )
+    expect(tab.main.get_by_title("shop:web_9: conflict")).to_have_count(2)
     tab.button("Keep newest").click()
     expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
     shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_10")
@@ -171,6 +172,13 @@ def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> 
     expect(tab.command_result("Resolve conflicts: keep oldest")).to_contain_text(
         "all conflicts are resolved"
     )
+    tab.page.mouse.move(0, 0)
+    expect(tab.button("Keep oldest")).to_have_count(0)
+    shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_9")
+    tab.button("Keep the copy on alpha").click()
+    expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 gamma")).to_be_visible()
+    tab.dialog.get_by_role("button", name="Keep the copy on alpha").click()
+    wait_copies(shop.cluster, "shop:web_9", ["alpha"])
 
 
 def test_fencing_requires_typing_the_host_name(tab: Tab, shop: Shop) -> None:
@@ -215,7 +223,7 @@ def test_keyboard_alone_reaches_all_views_and_stops_a_process(tab: Tab, shop: Sh
     tab.keys("?")
     expect(tab.dialog).to_contain_text("show only problems")
     tab.keys("Escape")
-    for key, view in zip("ohaptlcis", VIEWS, strict=True):
+    for key, view in zip("ohaptlis", VIEWS, strict=True):
         tab.keys("g", key)
         expect(tab.page.get_by_role("heading", level=1)).to_have_text(
             view.replace("-", " ").capitalize()

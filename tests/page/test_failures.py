@@ -65,8 +65,8 @@ def test_ui_follows_the_loss_and_return_of_a_host(context: BrowserContext, shop:
     for each in (tab, pinned, merged):
         expect(each.page.get_by_role("log")).to_contain_text("open at beta")
     shop.cluster.kill_host("beta")
-    expect(tab.main.get_by_label("Problems")).to_contain_text(re.compile("beta (is SILENT|died)"))
-    expect(tab.main.get_by_label("Hosts")).to_contain_text("SILENTlast seen")
+    expect(tab.main.get_by_label("Problems")).to_contain_text("beta is down")
+    expect(tab.main.get_by_label("Map")).to_contain_text("SILENTlast seen")
     for each in (tab, merged):
         lines = each.page.get_by_role("log").get_by_role("paragraph")
         expect(lines).to_contain_text(["open at beta", "moved from beta to gamma", "open at gamma"])

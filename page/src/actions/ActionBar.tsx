@@ -22,8 +22,19 @@ export function missingRoleReason(command: string): string {
     : "";
 }
 
+/** Returns why an action cannot be run now, or "". `off` is a reason that overrides its own. */
+export function disabledReason(action: Action, off?: string | false): string {
+  return (
+    (!isJoined.value && "not connected to the agent") ||
+    missingRoleReason(action.command) ||
+    off ||
+    action.off ||
+    ""
+  );
+}
+
 /** Ignores the second click of a double click, which may hit a button that has just appeared. */
-const isDeliberate = (event: MouseEvent) => event.detail < 2;
+export const isDeliberate = (event: MouseEvent) => event.detail < 2;
 
 interface ActionBarProps {
   place: string;
@@ -37,18 +48,13 @@ interface ActionBarProps {
 export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const [asked, setAsked] = useState("");
   const [tried, setTried] = useState("");
-  const disabledReason = (action: Action) =>
-    (!isJoined.value && "not connected to the agent") ||
-    missingRoleReason(action.command) ||
-    off ||
-    (isLoading && "the rules are still loading") ||
-    action.off ||
-    "";
+  const whyOff = (action: Action) =>
+    disabledReason(action, off || (isLoading && "the rules are still loading"));
   const find = (label: string) => actions.find((action) => action.label === label);
   // Keys are easy to press by accident, so a shortcut always asks for confirmation.
   const press = (action: Action, asks = !!action.consequence) => {
-    setTried(disabledReason(action) && action.label);
-    if (disabledReason(action)) return;
+    setTried(whyOff(action) && action.label);
+    if (whyOff(action)) return;
     setAsked(asks ? action.label : "");
     if (!asks) sendCommand(action, place);
   };
@@ -67,15 +73,15 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   );
 
   const confirming = find(asked);
-  const offs = actions.filter(disabledReason);
+  const offs = actions.filter(whyOff);
   const blocked =
     offs.find((action) => action.label === tried) ??
-    offs.find((action) => disabledReason(action) !== action.off);
-  const reason = blocked && disabledReason(blocked);
+    offs.find((action) => whyOff(action) !== action.off);
+  const reason = blocked && whyOff(blocked);
   const labels = actions
-    .filter((action) => disabledReason(action) === reason)
+    .filter((action) => whyOff(action) === reason)
     .map((action) => action.label);
-  const Confirmation = confirming?.dryRun || confirming?.phrase ? InDialog : InPlace;
+  const Confirmation = confirming?.dryRun || confirming?.phrase ? ActionDialog : InPlace;
   return (
     <div
       class="acts"
@@ -87,8 +93,8 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
             type="button"
             key={action.label}
             class={isDestructive(action.command) ? "destructive" : ""}
-            aria-disabled={!!disabledReason(action)}
-            title={disabledReason(action)}
+            aria-disabled={!!whyOff(action)}
+            title={whyOff(action)}
             onClick={(event) => isDeliberate(event) && press(action)}
           >
             <CommandIcon command={action.command} />
@@ -107,7 +113,7 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
         <Confirmation
           key={asked}
           action={confirming}
-          off={disabledReason(confirming)}
+          off={whyOff(confirming)}
           end={(action) => {
             setAsked("");
             if (action) sendCommand(action, place);
@@ -173,7 +179,7 @@ function InPlace(props: ConfirmationProps) {
   );
 }
 
-function InDialog({ action, off, end }: ConfirmationProps) {
+export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
   const [more, setMore] = useState({});
   const [command = "plan_", params] = action.dryRun ?? [];

@@ -178,7 +178,7 @@ export function clusterActions(): Action[] {
 }
 
 /** Label, strategy, and what it does to each conflict. */
-export const CONCILIATIONS = [
+const CONCILIATIONS = [
   ["Keep newest", "SENICIDE", "Keeps the copy that started last and stops the others."],
   ["Keep oldest", "INFANTICIDE", "Keeps the copy that started first and stops the others."],
   ["Restart one", "RESTART", "Stops all copies, then starts one."],

@@ -44,4 +44,4 @@ export function CommandIcon({ command }: { command: string }) {
 /** Returns whether a command leaves something stopped or cut off, or interrupts the whole cluster. */
 export const isDestructive = (command: string) =>
   command.startsWith("stop_") ||
-  ["disable", "drain", "fence", "conciliate", "restart", "shutdown"].includes(command);
+  ["disable", "drain", "fence", "conciliate", "keep_copy", "restart", "shutdown"].includes(command);

@@ -13,7 +13,6 @@ export const VIEWS = {
   processes: ["Processes", "p"],
   timeline: ["Timeline", "t"],
   plans: ["Plans", "l"],
-  conflicts: ["Conflicts", "c"],
   "what-if": ["What if", "i"],
   settings: ["Settings", "s"],
   logs: ["Logs", ""],
@@ -35,7 +34,7 @@ export type Kind = "host" | "application" | "process";
 
 /** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
 export type Query = Filter & { name?: string } & Partial<
-    Record<"show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>
+    Record<"by" | "show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>
   >;
 
 export const look = stored("look");

@@ -1,5 +1,4 @@
-// Hosts as table rows, as cards, and as tiles for a large cluster.
-import { useComputed } from "@preact/signals";
+// The table of hosts.
 import { useMemo } from "preact/hooks";
 import { serverNowMs } from "../api/socket";
 import type { HostSample } from "../api/types";
@@ -8,9 +7,9 @@ import { Cell, Grid } from "../components/Grid";
 import { type Measure, Sparkline } from "../components/plots";
 import { Age, Name, State } from "../components/text";
 import { clockAheadMs, clusterSummary, hosts, master } from "../state/cluster";
-import { pluralize, SHAPES, size, toneOf } from "../state/format";
+import { size } from "../state/format";
 import { useQuery } from "../state/query";
-import { linkToDetail, query } from "../state/route";
+import { query } from "../state/route";
 import { filteredNames, intents, processCounts } from "../state/summary";
 
 const STATES = ["RUNNING", "SILENT", "CHECKING", "ISOLATING", "ISOLATED", "UNKNOWN"];
@@ -108,49 +107,6 @@ function HostCells({ name }: { name: string }) {
         </Cell>
       ))}
     </>
-  );
-}
-
-export function HostCard({ name }: { name: string }) {
-  const count = processCounts.value.byHost.get(name) ?? 0;
-  const running = pluralize(count, "process", "processes");
-  const { statename = "UNKNOWN", loading = 0 } = hosts.get(name) ?? {};
-  const { plots, problem } = useHostPlots(name);
-  return (
-    <div class={`card edge-${toneOf(statename)}`}>
-      <p class="line">
-        <Name kind="host" name={name} />
-        <State name={statename} />
-      </p>
-      <p>
-        <HostMarks name={name} />
-      </p>
-      <p class="quiet">
-        {statename === "RUNNING"
-          ? `${running} · loading ${loading} %`
-          : count
-            ? `${running}, last known`
-            : "no known processes"}
-      </p>
-      <div title={problem}>{plots}</div>
-    </div>
-  );
-}
-
-export function HostTile({ name }: { name: string }) {
-  const state = useComputed(() => hosts.get(name)?.statename ?? "UNKNOWN").value;
-  const label = `${name} ${state}${name === master.value ? ", master" : ""}`;
-  const tone = toneOf(state);
-  return (
-    <a
-      class={`tile ${tone}`}
-      href={linkToDetail(`host:${name}`)}
-      title={label}
-      aria-label={label}
-      tabIndex={-1}
-    >
-      {name === master.value && tone === "good" ? "★" : SHAPES[tone]}
-    </a>
   );
 }
 
