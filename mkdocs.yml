@@ -53,6 +53,7 @@ nav:
       - docs/commands.md
       - docs/options.md
       - docs/rules.md
+      - docs/health-status.md
       - docs/event-port.md
       - wire/README.md
       - docs/python-client.md

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -156,3 +157,32 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     ((_, text),) = {(each["id"], each["text"]) for each in http_cluster.server.bodies("/hosts")}
     assert text == f"{master} is SILENT"
     assert [each["process"] for each in http_cluster.server.bodies("/exits")] == ["tool:crash"]
+    check_health_after_loss([http_cluster.hosts[name] for name in others], master)
+
+
+def check_health_after_loss(hosts: list[Host], lost: str) -> None:
+    """Check that `status`, REST and the metrics of all hosts agree, also after a repair."""
+
+    def is_shown(cluster: str, shop: str) -> bool:
+        for host in hosts:
+            status = json.loads(run("status", "--json", "-c", host.supervisord.conf).stdout)
+            for body in (status, host.alice.get("board").json):
+                if (body["cluster_health"], body["application_health"]["shop"]) != (cluster, shop):
+                    return False
+            if not (
+                host.alice.metric("cluster_health", status=cluster)
+                and host.alice.metric("application_health", application="shop", status=shop)
+            ):
+                return False
+        return True
+
+    wait_for(lambda: is_shown("Degraded", "Healthy"))
+    text = run("status", "-c", hosts[0].supervisord.conf).stdout
+    assert text.startswith("Supvisors  Degraded  OPERATION")
+    (problem,) = (p for p in hosts[0].alice.get("board").json["problems"] if p["cause"] != "other")
+    assert problem["id"] == f"host_down:{lost}"
+    assert [(each["command"], each["params"]) for each in problem["actions"]] == [
+        ("absent", {"name": lost})
+    ]
+    hosts[0].supervisord.rpc().supvisors.absent(lost)
+    wait_for(lambda: is_shown("Healthy", "Healthy"))

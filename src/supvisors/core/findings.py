@@ -56,6 +56,7 @@ class Finding(NamedTuple):
         lost_with: the host that is down and on which the process ran, or ''.
         has_moved: the process has been started on another host since.
         is_moving: the process is about to be started on another host.
+        may_still_run: the process's host is unreachable, and has not been declared lost.
         blocked_by: the namespec of the process whose failure keeps this one down, or ''.
     """
 
@@ -71,6 +72,7 @@ class Finding(NamedTuple):
     lost_with: str = ""
     has_moved: bool = False
     is_moving: bool = False
+    may_still_run: bool = False
     blocked_by: str = ""
 
     @property

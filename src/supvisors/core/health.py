@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from supvisors.core.findings import Action, Finding, ProblemCause
 from supvisors.core.view import ClusterView
 from supvisors.model import (
+    AddressState,
     ApplicationState,
     HealthLevel,
     HealthState,
@@ -130,9 +131,10 @@ def _estimated(view: ClusterView) -> Iterator[Finding]:
         if status.major_failure or status.minor_failure:
             impact = HealthLevel.DOWN if status.major_failure else HealthLevel.DEGRADED
             yield Finding("", subject=f"process:{status.application_name}:*", impact=impact)
+    reporting = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
     for each in view.processes:
         has_failed = each.state is ProcessState.FATAL or not each.expected_exit
-        if has_failed or each.state is ProcessState.UNKNOWN:
+        if has_failed or each.state is ProcessState.UNKNOWN or set(each.addresses) - reporting:
             subject = f"process:{each.application_name}:{each.process_name}"
             yield Finding("", subject=subject, impact=HealthLevel.DEGRADED, is_down=has_failed)
 
@@ -241,11 +243,13 @@ def _title(first: Finding, affected: Sequence[Finding]) -> str:
         title += f" on {first.address}" if len(own) == 1 else f" on {len(own)} hosts"
     moved = sum(each.has_moved for each in lost)
     moving = sum(each.is_moving for each in lost)
-    left = len(lost) - moved - moving
+    unknown = sum(each.may_still_run for each in lost)
+    left = len(lost) - moved - moving - unknown
     counts = [
         (moved, "moved"),
         (moving, "is moving" if moving == 1 else "are moving"),
         (left, "did not" if moved and not moving else "did not move"),
+        (unknown, "may still run"),
     ]
     parts = [(count, text) for count, text in counts if count]
     if parts:

@@ -308,7 +308,7 @@ class SelfReport:
         views = self._orchestrator.views
         hosts = list(diagnose(self._coordinator, self._local, digests=self.digests, now=now))
         hosts += map(Finding, self._coordinator.store.warnings)
-        hosts += views.diagnosis.dead_supervisords()
+        hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)
         down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
         intents = views.intents(is_brief=is_brief)
         findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))

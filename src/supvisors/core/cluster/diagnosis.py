@@ -85,8 +85,9 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
             yield from map(Finding, _about_running(peer, membership, names, ours, now))
         elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
             yield _about_agent(agents[peer.name], peer.liveness.received_s, now)
-        elif not (peer.is_orphaned or peer.liveness.is_abandoned):  # reported with the processes
-            yield from _about_missing(peer, membership, absences, now)
+        elif not peer.is_orphaned:  # reported with the processes
+            found = _about_missing(peer, membership, absences, now)
+            yield from map(_abandoned, found) if peer.liveness.is_abandoned else found
     for name, why_not in coordinator.enrolment.rejected.items():
         yield Finding(f"{name} has a NATS credential but cannot join the cluster: {why_not}")
     for name, count in sorted(membership.dropped.items()):
@@ -261,6 +262,15 @@ def _about_missing(
             check = "that the host, its supervisord and its network are up"
             warning = f"{name} is {peer.state.name}: {silence}. Hint: check {check}"
             yield _host_down(name, "down", warning, f"{silence}. Check {check}", mark_absent)
+
+
+def _abandoned(down: Finding) -> Finding:
+    """Adapt the finding for a host that is down, if its supervisord is known to have died.
+
+    The warning about it is reported with the processes.
+    """
+    risk = "Its supervisord died, so programs that it left running may now run twice"
+    return down._replace(warning="", reason=f"{down.reason}. {risk}")
 
 
 def _about_fenced(peer: Address, membership: Membership) -> Finding:

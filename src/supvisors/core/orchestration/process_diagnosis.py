@@ -7,7 +7,7 @@ warnings, such as a failover in progress; they only inform the health status and
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
@@ -77,10 +77,14 @@ class ProcessDiagnosis:
         self._publisher = shared.publisher
         self._views = views
 
-    def dead_supervisords(self) -> Iterator[Finding]:
-        """Yield a finding for each supervisord that died without stopping its programs."""
+    def dead_supervisords(self, is_absent: Callable[[str], bool]) -> Iterator[Finding]:
+        """Yield a finding for each supervisord that died without stopping its programs.
+
+        Args:
+            is_absent: returns whether a host is marked as switched off, so that nothing runs there.
+        """
         for address in self._addresses:
-            if address.liveness.is_abandoned:
+            if address.liveness.is_abandoned and not is_absent(address.name):
                 yield dead_supervisord(
                     address.name,
                     f"the supervisord on {address.name} died and its agent is unreachable, so "
@@ -140,7 +144,21 @@ class ProcessDiagnosis:
                 yield down
         yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
         yield from sorted(self._crash_loops())
+        yield from self._unreachable(down_hosts)
         yield from self._splits()
+
+    def _unreachable(self, down_hosts: Collection[str]) -> Iterator[Finding]:
+        """Yield a finding for each copy whose state is only the last one that its host reported."""
+        for address in self._addresses:
+            host = address.name
+            if host not in down_hosts or address.state is AddressState.RUNNING:
+                continue
+            reason = f"its state is unknown, because {host} no longer reports it"
+            for process in in_order(self._processes.known_to(address)):
+                if address in process.present and process.group not in OWN_GROUPS:
+                    cause = ProblemCause.PROCESS_FAILED
+                    found = _about(process, cause, "is unreachable", "", reason, host)
+                    yield found._replace(lost_with=host, may_still_run=True)
 
     def _splits(self) -> Iterator[Finding]:
         """Yield a finding for each application that should run on one host and does not."""
