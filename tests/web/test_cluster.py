@@ -149,6 +149,14 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     assert len(planned["orders"]) == (master != "gamma")
     for order in planned["orders"]:
         wait_copies(http_cluster.cluster, order["namespec"], [order["address"]], *others)
+    lost = {"kind": "process", "who": "supvisors:supvisors", "why": f"lost with {master}"}
+    wait_for(
+        lambda: any(
+            lost.items() <= each["data"].items()
+            for each in caller.get(f"history?state=FATAL&address={master}").json["items"]
+        )
+    )
+    assert caller.get("history?state=RUNNING&header=happening").json["items"] == []
     http_cluster.server.wait("/hosts")
     for name in others:
         wait_for(

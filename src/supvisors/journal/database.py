@@ -19,12 +19,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from supvisors.journal.records import (
     FORMAT,
     HISTORY_ENTRIES_MAX,
     NAME,
+    PROCESS_KIND,
     CorruptJournalError,
     HistoryEntry,
     Incarnations,
@@ -95,6 +96,7 @@ class JournalRow(NamedTuple):
     record: str
 
 
+_Row = TypeVar("_Row")
 _VALUES: Final = itemgetter(0, 1, 3)
 _SOURCE: Final = itemgetter(2)
 _INCARNATION: Final = itemgetter(slice(0, 2))
@@ -170,12 +172,16 @@ class Database(JournalReader):
     def add_history(self, history: Sequence[HistoryEntry]) -> None:
         """Append history entries, and delete the oldest beyond `HISTORY_ENTRIES_MAX`."""
         with as_corruption(), self._transaction():
-            for entry in history:
-                self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", entry.row())
-            self._db.execute(
-                "DELETE FROM happening WHERE rowid <= (SELECT max(rowid) FROM happening) - ?",
-                (HISTORY_ENTRIES_MAX,),
-            )
+            for chunk in _chunks(history):
+                values = ",".join(["(?,?,?,?,?)"] * len(chunk))
+                parameters = list(chain.from_iterable(map(HistoryEntry.row, chunk)))
+                self._db.execute(f"INSERT INTO happening VALUES {values}", parameters)
+            for is_process in {entry.kind == PROCESS_KIND for entry in history}:
+                self._db.execute(
+                    "DELETE FROM happening WHERE (kind GLOB ?1) = ?2 AND rowid <= (SELECT rowid "
+                    "FROM happening WHERE (kind GLOB ?1) = ?2 ORDER BY rowid DESC LIMIT ?3, 1)",
+                    (f"{PROCESS_KIND}*", is_process, HISTORY_ENTRIES_MAX),
+                )
 
     def trim(self, bytes_max: int, oldest_ms: int) -> int:
         """Delete expired data, and also the oldest events if the database is too large.
@@ -250,7 +256,7 @@ def set_aside(directory: str) -> str:
     return aside
 
 
-def _chunks(rows: Sequence[JournalRow]) -> Iterator[Sequence[JournalRow]]:
+def _chunks(rows: Sequence[_Row]) -> Iterator[Sequence[_Row]]:
     """Split rows into chunks whose lengths are powers of two.
 
     SQLite caches one statement per length, so there should be few different lengths.

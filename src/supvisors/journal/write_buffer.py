@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Final
 
 from supvisors.journal.database import Database, JournalRow
-from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
+from supvisors.journal.records import BoundedHistory, HistoryEntry
 
 #: Limits on the number of buffered events and on the total length of their records.
 COUNT_MAX: Final = 50_000
@@ -68,7 +68,7 @@ class PendingHistory:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._entries: list[HistoryEntry] = []
+        self._entries = BoundedHistory()
         #: by address and boot ID: the highest skipped event number
         self._skipped: dict[tuple[str, str], int] = {}
 
@@ -76,7 +76,6 @@ class PendingHistory:
         """Queue a history entry, dropping the oldest if there are too many."""
         with self._lock:
             self._entries.append(entry)
-            del self._entries[:-HISTORY_ENTRIES_MAX]
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
         """Queue a note that a host's missing events up to (address, boot ID, number) are lost."""
@@ -94,8 +93,8 @@ class PendingHistory:
         with self._lock:
             skipped = self._skipped
             self._skipped = {}
-            entries = self._entries
-            self._entries = []
+            entries = list(self._entries)
+            self._entries = BoundedHistory()
         try:
             if skipped:
                 database.skip_to(
@@ -107,7 +106,7 @@ class PendingHistory:
         except BaseException:
             with self._lock:
                 self._skipped = skipped | self._skipped
-                self._entries[:0] = entries
+                self._entries = BoundedHistory((*entries, *self._entries))
             raise
 
 

@@ -18,7 +18,7 @@ from supvisors.core.reconciler.rounds import APPLICATION_STARTS
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.process import Process
+from supvisors.core.state.process import LostHostState, Process
 from supvisors.core.view import (
     Intent,
     IntentState,
@@ -115,7 +115,9 @@ class Views:
             if is_latest and self.cluster().host(run.address).state is not HostState.REPORTING:
                 why = f"self_fence: the lease of {run.address} has expired"
                 at_ns = self._clock.wall_ns
-                self._processes.presume_ended(address, process, ProcessState.FATAL, at_ns, why)
+                lost = LostHostState(ProcessState.FATAL, at_ns, at_ns, why, is_declared=False)
+                self._processes.presume_ended(address, process, lost)
+                self._publisher.presumed_end(process, address)
                 self._publisher.processes([process])
                 self._publisher.loading(address)
 

@@ -265,18 +265,15 @@ class ProcessTable:
                 continue
             stopping = left or process.infos[address].state is ProcessState.STOPPING
             state = ProcessState.STOPPED if stopping else ProcessState.FATAL
-            self.presume_ended(address, process, state, at_ns, why)
+            self.presume_ended(address, process, LostHostState(state, at_ns, at_ns, why))
             touched.append(process)
         return touched
 
-    def presume_ended(
-        self, address: Address, process: Process, state: ProcessState, at_ns: int, why: str
-    ) -> None:
-        """Show a process on a host as ended, in `state`, until that host reports again."""
+    def presume_ended(self, address: Address, process: Process, lost: LostHostState) -> None:
+        """Show a process on a host as ended, until that host reports again."""
         info = process.infos[address]
         self._put(address, process, replace(info, state=ProcessState.UNKNOWN, pid=0, again=False))
-        lost = LostHostState(state, max(at_ns, info.event_ns), at_ns, why)
-        process.forced = {**process.forced, address: lost}
+        process.put_lost(address, replace(lost, at_ns=max(lost.at_ns, info.event_ns)))
 
     def refresh(self, process: Process) -> ProcessStatus:
         """Update and return the status to publish for a process.
