@@ -152,6 +152,7 @@ RESULTS = {
     "get_plans": "The plans.",
     "get_warnings": "The warning messages.",
     "get_board": "Master, plans, intents, conflicts and warnings.",
+    "get_availability": "The durations, in total and for each period of 30 minutes.",
     "get_history": "The history entries, oldest first.",
     "invite": "The invitation. Keep it secret.",
     "reload_rules": "The outcome, with one line for each host.",

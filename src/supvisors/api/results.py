@@ -214,6 +214,35 @@ class SummaryBody(TypedDict):
     problems: list[ClusterProblemBody]
 
 
+class AvailabilityPeriod(TypedDict):
+    """How long an application had each health status between two POSIX times.
+
+    `stopped_ms` is the time in which nothing of it should run, and `unknown_ms` has no data.
+    """
+
+    start_ms: int
+    end_ms: int
+    healthy_ms: int
+    progressing_ms: int
+    degraded_ms: int
+    down_ms: int
+    stopped_ms: int
+    unknown_ms: int
+
+
+class AvailabilityBody(TypedDict):
+    """The last 24 hours of an application, in total and in periods of 30 minutes, oldest first.
+
+    `percent` is the part of the time that was not Down, without the stopped and unknown time. It is
+    absent if no other time remains.
+    """
+
+    application_name: str
+    percent: NotRequired[float]
+    total: AvailabilityPeriod
+    periods: list[AvailabilityPeriod]
+
+
 class HistoryEntryBody(TypedDict):
     """One history entry about a host, an election, a plan, a conflict or a command.
 

@@ -22,6 +22,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple, TypeVar
 
 from supvisors.journal.records import (
+    AVAILABILITY_WINDOW_MS,
     FORMAT,
     HISTORY_ENTRIES_MAX,
     NAME,
@@ -64,6 +65,7 @@ _SCHEMA: Final = (
     "WITHOUT ROWID",
     "CREATE TABLE IF NOT EXISTS happening (t INTEGER NOT NULL, kind TEXT NOT NULL, "
     "who TEXT NOT NULL, what TEXT NOT NULL, why TEXT NOT NULL)",
+    "CREATE TABLE IF NOT EXISTS availability (start INTEGER PRIMARY KEY, data BLOB NOT NULL)",
 )
 
 
@@ -182,6 +184,15 @@ class Database(JournalReader):
                     "FROM happening WHERE (kind GLOB ?1) = ?2 ORDER BY rowid DESC LIMIT ?3, 1)",
                     (f"{PROCESS_KIND}*", is_process, HISTORY_ENTRIES_MAX),
                 )
+
+    def put_availability(self, start_ms: int, data: bytes) -> None:
+        """Replace the availability of one period, and delete the periods that have expired."""
+        with as_corruption(), self._transaction():
+            self._db.execute("REPLACE INTO availability VALUES (?, ?)", (start_ms, data))
+            self._db.execute(
+                "DELETE FROM availability WHERE start NOT BETWEEN ?1 - ?2 AND ?1 + ?2",
+                (start_ms, AVAILABILITY_WINDOW_MS),
+            )
 
     def trim(self, bytes_max: int, oldest_ms: int) -> int:
         """Delete expired data, and also the oldest events if the database is too large.

@@ -30,6 +30,8 @@ INCARNATIONS_MAX: Final = 100
 #: size, so that the processes of many lost hosts cannot evict the entries about the cause.
 HISTORY_ENTRIES_MAX: Final = 5000
 PROCESS_KIND: Final = "process"
+#: How long the availability of applications is kept.
+AVAILABILITY_WINDOW_MS: Final = 86_400_000
 #: Size limit for one read of an incarnation's events, because their causes can be long texts.
 INCARNATION_PAGE_BYTES: Final = 4 << 20
 #: Version of the database schema. A database with another version is treated as corrupt.
@@ -163,6 +165,7 @@ class JournalReader:
         """
         self.time_of(self.last)
         self.history()
+        self.availability()
         return self.incarnations()
 
     def page(self, after: int, upto: int, count: int) -> tuple[bytes, int, int]:
@@ -250,6 +253,12 @@ class JournalReader:
                     rows[::-1], list[tuple[int, str, str, str, str]]
                 )
             ]
+
+    def availability(self) -> dict[int, bytes]:
+        """Return the encoded availability of all applications, by the start of its period."""
+        with as_corruption():
+            rows = self._db.execute("SELECT start, CAST(data AS BLOB) FROM availability").fetchall()
+            return dict(convert(rows, list[tuple[int, bytes]]))
 
     def first(self) -> int:
         """Return the lowest sequence number, or 1 if there are no events."""

@@ -79,6 +79,9 @@ COMMANDS = {
     ),
     "splans": Command("get_plans", "Show the starts and stops in progress."),
     "shistory": Command("get_history", "Show the history of the cluster, with causes.", "seconds"),
+    "savailability": Command(
+        "get_availability", "Show an application's availability in the last day.", "application"
+    ),
     "swhy": Command("why", "Explain the state and the placement of a process.", "namespec"),
     "stail": Command(
         "tail_process",

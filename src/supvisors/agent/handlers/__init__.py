@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import (
     administration,
+    availability,
     backup,
     control,
     explain,
@@ -104,6 +105,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "get_warnings": queries.warnings,
     "get_board": queries.summary_info,
     "get_history": queries.history,
+    "get_availability": availability.availability,
     "get_status": queries.status,
     "get_process_facts": explain.process_facts,
     "why": explain.why,

@@ -56,6 +56,10 @@ class CommandMethods:
         """Return the history of host states, elections, starts, stops and commands."""
         return cast(list[results.HistoryEntryBody], await self._call("get_history", seconds))
 
+    async def get_availability(self, name: str) -> results.AvailabilityBody:
+        """Return how long an application had each health status in the last 24 hours."""
+        return cast(results.AvailabilityBody, await self._call("get_availability", name))
+
     async def conciliate(self, *, strategy: str = "") -> None:
         """Resolve all conflicts."""
         await self._call("conciliate", strategy)

@@ -93,6 +93,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         """
         return self._forward("get_history", (seconds,), required_role="watch")
 
+    def get_availability(self, application_name: Any) -> Any:
+        """Return how long an application had each health status in the last 24 hours.
+
+        @param string application_name  The name of the application.
+        @return struct result  The durations, in total and for each period of 30 minutes.
+        """
+        return self._forward("get_availability", (application_name,), required_role="watch")
+
     def conciliate(self, strategy: Any) -> Any:
         """Resolve all conflicts, in which a process runs on more hosts than its rules allow.
 
