@@ -134,7 +134,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) cpp
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page tests/sim/test_topology_moves.py \
 		tests/bench tests/contract/test_flood_limit.py tests/contract/test_nats_tls.py \
-		tests/core/test_dry_run.py tests/core/test_flat_cost.py \
+		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py \
 		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
 
 scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from supvisors.web.feed.samples import BACKGROUND_PERIODS
 from tests.cli.harness import COMMAND, run
 from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for
@@ -130,6 +132,22 @@ def test_statistics_come_from_any_host_unless_they_are_off(http_cluster: HttpClu
     assert ["shop:web", "beta", str(web["pid"])] in [
         row.split()[:3] for row in done.stdout.splitlines()
     ]
+
+
+@pytest.mark.long("live-long")
+def test_statistics_history_begins_before_the_first_request(http_cluster: HttpCluster) -> None:
+    alpha = http_cluster.hosts["alpha"].alice
+    began_ms = time.time_ns() // 1_000_000
+
+    def own_samples_since_then() -> int:
+        found = alpha.get("addresses/alpha/statistics/history").json["host"]
+        return sum(each["date_ms"] > began_ms for each in found)
+
+    wait_for(lambda: own_samples_since_then() > BACKGROUND_PERIODS + 1, every_s=1, timeout_s=120)
+    asked_ms = time.time_ns() // 1_000_000
+    found = alpha.get("addresses/beta/statistics/history?namespec=supvisors:supvisors").json
+    assert found["host"][0]["date_ms"] < asked_ms
+    assert found["process"][0]["date_ms"] < asked_ms
 
 
 def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
