@@ -147,7 +147,7 @@ def show_status(
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
     # An older agent sends no health status.
-    level = [_level_text(found["cluster_health"]), "  "] if "cluster_health" in found else []
+    level = [_level_text(found["cluster_health"]) + "  "] if "cluster_health" in found else []
     console.print(
         Text.assemble("Supvisors  ", *level, state_text(found["supvisors"]), "  ", leader)
     )
