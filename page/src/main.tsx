@@ -15,7 +15,6 @@ import { look, query, readAddress, VIEWS, type View, view } from "./state/route"
 import { Applications } from "./views/Applications";
 import { Hosts } from "./views/Hosts";
 import { Overview } from "./views/Overview";
-import { Plans } from "./views/Plans";
 import { Processes } from "./views/Processes";
 import { Settings } from "./views/Settings";
 import { Timeline } from "./views/Timeline";
@@ -27,7 +26,6 @@ const BODIES: Record<View, FunctionComponent> = {
   applications: Applications,
   processes: Processes,
   timeline: Timeline,
-  plans: Plans,
   "what-if": WhatIf,
   settings: Settings,
   logs: onDemand(async () => (await import("./views/Logs")).Logs),

@@ -112,11 +112,11 @@ def test_application_action_shows_its_planned_steps_and_then_its_progress(
     tab.button("Start shop").click()
     progress = "now: start shop:loader (RUNNING) · then: start shop:db"
     expect(tab.command_result("Start shop")).to_contain_text(progress)
-    tab.go("plans")
+    tab.go("timeline?kind=plan")
     expect(tab.main).to_contain_text(progress)
     shop.gate.unlink()
     finish(tab, "Start shop")
-    expect(tab.grid("Past plans")).to_contain_text(re.compile("start finished[^:]*eve by http"))
+    expect(tab.grid("Timeline")).to_contain_text(re.compile("start finished[^:]*eve by http"))
     tab.go("applications?show=application:shop")
     for label, step in (
         ("Restart", "1 stop shop:web_9 alpha"),

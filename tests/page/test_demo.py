@@ -125,7 +125,7 @@ def test_every_view_passes_accessibility_checks_and_fits_the_viewport(
     browser: Browser, demo: RunningDemo, width_px: int, look: str
 ) -> None:
     links = {view: view for view in VIEWS} | {
-        name: f"plans?show={show}" for name, show in DETAILS.items()
+        name: f"settings?show={show}" for name, show in DETAILS.items()
     }
     faults = []
     with profile(

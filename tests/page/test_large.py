@@ -106,7 +106,7 @@ def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
     with synthetic() as agent:
         agent.summary = structs.replace(agent.summary, plans=(plan,))
         agent.start_http_server()  # a new server requests the cluster summary
-        tab = Tab(context, agent.caller, "plans")
+        tab = Tab(context, agent.caller, "timeline")
         expect(tab.main).to_contain_text(re.compile("now: stop shop:web .* · waiting: shop:db"))
 
 
@@ -239,7 +239,7 @@ def test_old_statuses_are_shown_as_lagging(
     context: BrowserContext, agent: SyntheticAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A server that has fallen behind its agent forwards statuses with old timestamps."""
-    tab = Tab(context, agent.caller, "plans")
+    tab = Tab(context, agent.caller, "timeline")
     monkeypatch.setattr(publisher, "wall_clock_ms", lambda: int(time.time() - 610) * 1000)
 
     def shows_lag() -> bool:

@@ -172,6 +172,18 @@ export interface HistoryEntry {
   failure: boolean;
 }
 
+export type AvailabilityPeriod = Record<
+  `${"start" | "end" | "healthy" | "progressing" | "degraded" | "down" | "stopped" | "unknown"}_ms`,
+  number
+>;
+
+export interface Availability {
+  /** Absent if all the time was stopped or unknown. */
+  percent?: number;
+  total: AvailabilityPeriod;
+  periods: AvailabilityPeriod[];
+}
+
 export interface DryRun {
   orders: { step: number; verb: string; namespec: string; address: string }[];
   down: string[];
@@ -234,6 +246,7 @@ export interface Results {
   get_process_rules: Rule[];
   get_application_rules: Rule;
   get_history: HistoryEntry[];
+  get_availability: Availability;
   get_statistics_history: { host: HostSample[]; process: ProcessSample[] };
   [dryRun: `plan_${string}`]: DryRun;
 }

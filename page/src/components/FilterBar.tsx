@@ -3,20 +3,21 @@ import { Copy, SlidersHorizontal, TriangleAlert } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { applications, hosts, showNotice } from "../state/cluster";
-import type { Filter } from "../state/entries";
+import type { EntryFilter, Filter } from "../state/entries";
 import { formatNumber, pluralize, printable } from "../state/format";
 import { go, linkWith, query } from "../state/route";
 import { Choice } from "./text";
 
-const NO_FILTER: Required<Filter> = {
+const NO_FILTER: Required<EntryFilter> = {
   find: "",
   state: "",
   host: "",
   application: "",
   process: "",
   wrong: "",
+  kind: "",
 };
-const FILTER_KEYS = Object.keys(NO_FILTER) as (keyof Filter)[];
+const FILTER_KEYS = Object.keys(NO_FILTER) as (keyof EntryFilter)[];
 
 /** Returns a text that changes exactly when the filter does. */
 export const filterScope = () => FILTER_KEYS.map((key) => query.value[key] ?? "").join("\n");

@@ -23,10 +23,7 @@ function Statistics({ name }: { name: string }) {
   return (
     <Sheet>
       {plots}
-      <p class="quiet">
-        Last ten minutes. The host that serves this page is always sampled. Sampling of other hosts
-        starts when you first view them.
-      </p>
+      <p class="quiet">Last ten minutes. A gap means that no sample was taken.</p>
       {last && (
         <Pairs
           of={{

@@ -151,9 +151,7 @@ function Statistics({ namespec, places }: { namespec: string; places: string[] }
           ))
         }
       </Answered>
-      <p class="quiet">
-        Last ten minutes, including child processes. Sampling starts when you first open this tab.
-      </p>
+      <p class="quiet">Last ten minutes, including child processes.</p>
     </Sheet>
   );
 }

@@ -12,7 +12,6 @@ export const VIEWS = {
   applications: ["Applications", "a"],
   processes: ["Processes", "p"],
   timeline: ["Timeline", "t"],
-  plans: ["Plans", "l"],
   "what-if": ["What if", "i"],
   settings: ["Settings", "s"],
   logs: ["Logs", ""],
@@ -34,7 +33,10 @@ export type Kind = "host" | "application" | "process";
 
 /** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
 export type Query = Filter & { name?: string } & Partial<
-    Record<"by" | "show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>
+    Record<
+      "by" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
+      string
+    >
   >;
 
 export const look = stored("look");
