@@ -161,7 +161,7 @@ class Availability:
 
 @lru_cache(maxsize=8)
 def _only(field: int, length_ms: int) -> Durations:
-    return Durations(*[0] * field, length_ms)
+    return Durations(**{Durations._fields[field]: length_ms})
 
 
 @lru_cache(maxsize=64)
