@@ -165,7 +165,7 @@ def test_first_screen_explains_a_lost_host_and_buttons_repair_it(
         operator.presses("main a", "By application")
         expect(tab.page).to_have_url(re.compile("by=application"))
         operator.sees("[aria-label=Map] [aria-label=shop] .health-badge", "Healthy")
-        operator.sees(chips("shop"), "db running on gamma")
+        operator.sees(chips("shop"), "db on gamma")
 
         tab.keys("Tab", "ArrowRight")
         shown = tab.main.get_by_role("group", name="Map")
@@ -187,7 +187,7 @@ def test_main_flows_work_in_firefox(shop: Shop, tmp_path: Path) -> None:
         operator.presses(chips("gamma"), "shop:db running")
         operator.sees("aside [role=log] p", "open at gamma")
         operator.presses("aside a", "Tail")
-        operator.presses("aside a", "Open in the log viewer")
+        operator.presses("aside [aria-label='Open in the log viewer']", "")
         operator.presses("main input[type=search]", "")
         operator.type("GAMMA")
         operator.sees("main mark", "^gamma$")

@@ -84,7 +84,9 @@ export function lookOf(name: string, host?: string): Look {
   if (!body) return { tone: "rest", note: "removed", isGone: true };
   const look = lookOfBody(name, body, host);
   if (host || !body.addresses.length) return look;
-  return { ...look, note: `${look.note} on ${formatList(body.addresses, 2)}` };
+  // A chip is narrow, and its icon already shows that all is well.
+  const state = look.tone === "good" ? "" : `${look.note} `;
+  return { ...look, note: `${state}on ${formatList(body.addresses, 2)}` };
 }
 
 function add(groups: Map<string, Members>, group: string, name: string, tone: Tone): void {
