@@ -60,7 +60,7 @@ export function onKeyDown(event: KeyboardEvent): void {
     first("dialog")
   )
     return;
-  if (target.matches("input, select")) {
+  if (target.matches("input:not([type=checkbox]), select")) {
     if (key === "Escape") target.closest<HTMLElement>("aside, main")?.focus();
     else if (target.id === "find" && (key === "Enter" || key === "ArrowDown")) enterGrid("Home");
     else return;
@@ -88,6 +88,7 @@ export function KeyList() {
           e: "show only problems",
           "j k ↓ ↑": "next and previous row; also Page Up, Page Down, Home, End",
           Enter: "show the details of the selected row",
+          Space: "select the row for a bulk action; with Shift, a range of rows",
           Esc: "cancel, or close the details",
           "l w": "follow the log of a process; explain its state",
           "s x r": "start, stop, restart; each asks for confirmation",

@@ -2,9 +2,10 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { caller } from "../api/socket";
+import type { Params } from "../api/types";
 import { Dialog } from "../components/Dialog";
 import { Steps } from "../components/plans";
-import { Answered, Sentence } from "../components/text";
+import { Answered, Choice, Sentence } from "../components/text";
 import { clusterSummary, freshness, isJoined } from "../state/cluster";
 import { useQuery } from "../state/query";
 import type { Action } from "./catalogue";
@@ -81,7 +82,8 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const labels = actions
     .filter((action) => whyOff(action) === reason)
     .map((action) => action.label);
-  const Confirmation = confirming?.dryRun || confirming?.phrase ? ActionDialog : InPlace;
+  const Confirmation =
+    confirming?.dryRun || confirming?.phrase || confirming?.field ? ActionDialog : InPlace;
   return (
     <div
       class="acts"
@@ -135,7 +137,7 @@ interface ConfirmationProps {
 function Buttons({ action, off, end }: ConfirmationProps) {
   return (
     <div class="controls choices">
-      <button type="button" autofocus={!!action.dryRun} onClick={() => end()}>
+      <button type="button" autofocus={!!action.dryRun && !action.field} onClick={() => end()}>
         Cancel
       </button>
       <button
@@ -181,11 +183,13 @@ function InPlace(props: ConfirmationProps) {
 
 export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
-  const [more, setMore] = useState({});
+  const { field } = action;
+  const [more, setMore] = useState<Params>({});
+  const isMissing = !!field && !more[field.param];
   const [command = "plan_", params] = action.dryRun ?? [];
   const { conflicts, intents, master, rules } = clusterSummary.value;
   const version = JSON.stringify([conflicts, intents, master, rules]);
-  const steps = useQuery(command, params ? { ...params, ...more } : null, {
+  const steps = useQuery(command, params && !isMissing ? { ...params, ...more } : null, {
     everyMs: 5000,
     version,
   });
@@ -195,6 +199,7 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const whyNot =
     off ||
     (hasGrown && "a new conflict has appeared; cancel and review the list again") ||
+    (isMissing && `${field.options ? "choose" : "enter"} the ${field.label.toLowerCase()} first`) ||
     (params && !steps.value && !steps.problem && "the preview is still loading") ||
     (typed.trim() === (action.phrase ?? "") ? "" : `type ${action.phrase} first`);
   return (
@@ -213,9 +218,31 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
           />
         </label>
       )}
+      {field?.options ? (
+        <div class="roomy">
+          <Choice
+            label={field.label}
+            value={`${more[field.param] ?? ""}`}
+            options={[["", "choose…"], ...field.options()]}
+            choose={(value) => setMore({ [field.param]: value })}
+          />
+        </div>
+      ) : (
+        field && (
+          <label>
+            <span>{field.label}</span>
+            <input
+              autocomplete="off"
+              autocapitalize="off"
+              spellcheck={false}
+              onInput={(event) => setMore({ [field.param]: event.currentTarget.value })}
+            />
+          </label>
+        )
+      )}
       {params && (
         <div class="scroll preview" tabIndex={0}>
-          <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>
+          {!isMissing && <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>}
         </div>
       )}
       {action.phrase && (

@@ -10,7 +10,7 @@ import { clusterState, clusterSummary, isJoined } from "../state/cluster";
 import { pieces, type Tone } from "../state/format";
 import type { Action } from "./catalogue";
 
-type Result = [tone: Tone, word: string, detail: string];
+export type Result = [tone: Tone, word: string, detail: string];
 
 interface SentCommand {
   key: number;
@@ -30,7 +30,7 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
   const streamBefore = clusterSummary.value.stream;
   const result = signal<Result>(["busy", "in progress", ""]);
   sentCommands.value = [{ key: ++lastKey, action, place, result }, ...sentCommands.value];
-  result.value = await perform<Outcome>(action.command, action.params).then(answered, refused);
+  result.value = await resultOf(action);
   const [, word, detail] = result.value;
   if (word !== "accepted") return;
   // This command returns as soon as it starts, so watch the cluster state for its completion.
@@ -41,6 +41,10 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
     queueMicrotask(() => stop());
   });
 }
+
+/** Sends a command, and describes its outcome. */
+export const resultOf = ({ command, params }: Action): Promise<Result> =>
+  perform<Outcome>(command, params).then(answered, refused);
 
 function endOf({ command }: Action, streamBefore: string): string | false {
   const { conflicts, plans, stream } = clusterSummary.value;

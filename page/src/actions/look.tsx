@@ -1,5 +1,6 @@
 // How the button of a command looks.
 import {
+  ArrowRightLeft,
   Ban,
   CircleCheck,
   FileCheck,
@@ -10,6 +11,7 @@ import {
   Power,
   RefreshCcwDot,
   RotateCw,
+  ScrollText,
   Shield,
   ShieldOff,
   Square,
@@ -26,6 +28,12 @@ const ICONS: Record<string, LucideIcon> = {
   stop_process: Square,
   stop_application: Square,
   stop_all_applications: Square,
+  start_on_host: Play,
+  start_any_process: Play,
+  restart_on_host: RotateCw,
+  stop_on_host: Square,
+  move_process: ArrowRightLeft,
+  change_log_level: ScrollText,
   enable: CircleCheck,
   disable: Ban,
   drain: LogOut,

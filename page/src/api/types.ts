@@ -48,6 +48,8 @@ export type Facts = ExitFacts & { reason: string };
 export interface ProcessStatus {
   body: ProcessBody;
   facts: Facts | null;
+  /** Unix time of publication, in ms. A snapshot does not have it. */
+  t?: number;
 }
 
 export interface ProcessEvent {
@@ -116,6 +118,10 @@ export interface ClusterSummary {
   rules: string;
   plans: Plan[];
   intents: Intent[];
+  /** The applications that the rules file defines. */
+  managed: string[];
+  /** By namespec; `APP:*` stands for the processes of an application that are not listed. */
+  copies: Record<string, { expected?: number; running?: number }>;
   conflicts: string[];
   fenced: string[];
   absent: string[];

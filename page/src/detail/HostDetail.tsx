@@ -47,6 +47,7 @@ function Running({ host }: { host: string }) {
     <ProcessGrid
       label="Processes on this host"
       keys={useProcessNames({ host })}
+      host={host}
       empty="No processes are known to be running on this host."
     />
   );

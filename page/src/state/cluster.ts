@@ -27,6 +27,8 @@ const EMPTY_SUMMARY: ClusterSummary = {
   rules: "",
   plans: [],
   intents: [],
+  managed: [],
+  copies: {},
   conflicts: [],
   fenced: [],
   absent: [],

@@ -34,7 +34,7 @@ export type Kind = "host" | "application" | "process";
 /** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
 export type Query = Filter & { name?: string } & Partial<
     Record<
-      "by" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
+      "by" | "sort" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
       string
     >
   >;
