@@ -567,7 +567,7 @@ class Agent:
 
     def _local_summary(self) -> ClusterSummary:
         view = self._router.complete_view(self._with_own_warnings(self._core.brief_view()))
-        return cluster_summary(view, self._events.stream)
+        return cluster_summary(view, self._core.rules, self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
         return metrics(

@@ -66,6 +66,8 @@ class ClusterSummary(msgspec.Struct, frozen=True):
         cluster_health: the value of a `HealthLevel`; '' if an agent has not reported one.
         application_health: the value of a `HealthLevel` for each application, by name.
         problems: the warnings grouped by cause, each a `ClusterProblemBody`, the worst first.
+        managed: the applications that the rules file defines.
+        copies: a `CopyCountsBody` by namespec, or by `group:*` for the rest of a group.
     """
 
     address: str = ""
@@ -83,6 +85,8 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     cluster_health: str = ""
     application_health: dict[str, str] = {}
     problems: list[dict[str, Any]] = []
+    managed: tuple[str, ...] = ()
+    copies: dict[str, Any] = {}
 
 
 class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):

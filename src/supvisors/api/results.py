@@ -135,6 +135,16 @@ class CopiesBody(TypedDict):
     hosts: list[CopyBody]
 
 
+class CopyCountsBody(TypedDict):
+    """The numbers of `CopiesBody` that do not follow from the status of a process.
+
+    `running` is given only if some of the copies in `addresses` are RUNNING and others are not.
+    """
+
+    expected: NotRequired[int]
+    running: NotRequired[int]
+
+
 class AffectedProcessBody(TypedDict):
     """A process that a problem affects. `address` is its new host if it has moved."""
 
@@ -195,7 +205,8 @@ class StatusBody(TypedDict):
 class SummaryBody(TypedDict):
     """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
 
-    `stream` identifies the event publisher.
+    `stream` identifies the event publisher. `managed` lists the applications that the rules file
+    defines. In `copies`, `group:*` stands for the processes of a group that are not listed.
     """
 
     address: str
@@ -205,6 +216,8 @@ class SummaryBody(TypedDict):
     quorum: bool
     plans: list[PlanBody]
     intents: list[IntentBody]
+    managed: list[str]
+    copies: dict[str, CopyCountsBody]
     conflicts: list[str]
     fenced: list[str]
     absent: list[str]

@@ -1,4 +1,4 @@
-"""The copies of each process in `get_status`."""
+"""The copies of each process in `get_status` and `get_board`."""
 
 from __future__ import annotations
 
@@ -30,6 +30,9 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
     text = f"<root>{application}{'' if rule is None else program}</application></root>"
     rules, _ = parse_rules(text.encode(), "rules.xml", ("alpha", "beta"))
     status: Any = perform(replace(context, rules=rules), "get_status", [])
+    board: Any = perform(replace(context, rules=rules), "get_board", [])
+    assert board["copies"]["web:*"].get("expected") == status["copies"]["web:db"].get("expected")
+    assert ("web" in board["managed"]) == (rule is not None)
     return status["copies"]["web:db"]
 
 
@@ -67,3 +70,13 @@ def test_expected_number_of_copies_follows_the_rules_and_operator_commands(
 
 def test_many_copies_are_counted_but_not_listed() -> None:
     assert copies(None, dict.fromkeys("abcdef", RUNNING)) == {"running": 6, "hosts": []}
+
+
+def test_summary_lists_only_the_processes_that_differ_from_their_group() -> None:
+    usual = [ProcessOnAddress("alpha", replace(RUNNING, name=f"p{n}")) for n in range(100)]
+    starting = replace(RUNNING, state=ProcessState.STARTING)
+    mixed = [ProcessOnAddress("alpha", RUNNING), ProcessOnAddress("beta", starting)]
+    board: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_board", [])
+    assert sorted(board["copies"]) == ["web:*", "web:db"]
+    assert board["copies"]["web:db"]["running"] == 1
+    assert "running" not in board["copies"]["web:*"]

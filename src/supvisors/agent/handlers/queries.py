@@ -14,7 +14,7 @@ import msgspec
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
-from supvisors.agent.handlers.copies import copies
+from supvisors.agent.handlers.copies import copies, copy_counts
 from supvisors.agent.handlers.health import health_fields
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
@@ -170,7 +170,7 @@ def _lease(view: ClusterView) -> dict[str, object]:
     return {"lease": {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}}
 
 
-def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
+def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterSummary:
     """Return the master, quorum, ongoing starts and stops, conflicts and warnings of a view.
 
     The event interface does not publish these parts of the cluster state.
@@ -190,13 +190,15 @@ def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
         warnings=view.warnings,
         stream=stream,
         rules=dict(view.rules).get(view.local, ""),
+        managed=tuple(filter(rules.is_managed, (e.application_name for e in view.applications))),
+        copies=copy_counts(view, rules),
         **health_fields(view),
     )
 
 
 def summary_info(context: CommandContext) -> object:
     """Return the master, ongoing work, conflicts and warnings, and this agent's event stream ID."""
-    found = msgspec.to_builtins(cluster_summary(context.view, context.stream))
+    found = msgspec.to_builtins(cluster_summary(context.view, context.rules, context.stream))
     del found["agent"]
     return found
 

@@ -43,7 +43,7 @@ _NO_RESPONSE_YET: Final = "the agent has not responded yet"
 _EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
-    cluster_health="Down", application_health={}, problems=[],
+    cluster_health="Down", application_health={}, problems=[], managed=[], copies={},
 )  # fmt: skip
 
 
