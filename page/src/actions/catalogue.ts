@@ -59,7 +59,7 @@ const partlyHeld = computed(
 
 /** Returns whether a start could add a copy of a process. */
 function lacksCopy(namespec: string): boolean {
-  const present = placesOf(namespec).filter(isReachable).length;
+  const present = placesOf(namespec).length;
   return present < (copiesOf(namespec).wanted || 1) || partlyHeld.value.has(namespec);
 }
 

@@ -23,17 +23,15 @@ export const members = computed(() => {
   return found;
 });
 
-/** Returns the copies of a process. A copy on an unreachable host does not count as running. */
+/** Returns the copies of a process. Those that were lost with a host are not in `addresses`. */
 export function copiesOf(name: string): Copies {
   const body = processes.peek(name)?.body;
   if (!body) return { running: 0 };
   const { copies } = clusterSummary.value;
-  const { expected, running = Infinity } =
-    copies[name] ?? copies[`${body.application_name}:*`] ?? {};
-  let reachable = 0;
-  if (body.statename === "RUNNING")
-    for (const host of body.addresses) reachable += +isReachable(host);
-  return { running: Math.min(running, reachable), wanted: expected };
+  const { expected, running } = copies[name] ?? copies[`${body.application_name}:*`] ?? {};
+  // The summary may be older than the status, so it can only lower the count.
+  const present = body.statename === "RUNNING" ? body.addresses.length : 0;
+  return { running: Math.min(running ?? present, present), wanted: expected };
 }
 
 /** Returns the sum over an application. A process without a wanted number is wanted as it is. */
