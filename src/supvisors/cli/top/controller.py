@@ -101,6 +101,9 @@ class Controller:
                 self._open(None)
                 before = self.view.filter
                 self.view.set_filter(replace(before, only_problems=not before.only_problems))
+            case "o" | "O":
+                if not self.view.sort(reverses=key == "O"):
+                    self.hint = "Only Hosts, Applications and Processes can be sorted"
             case "?":
                 self._open(KeysPanel())
             case "escape":
