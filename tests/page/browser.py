@@ -134,7 +134,12 @@ class Tab:
         for view in ("Hosts", "Applications", "Processes"):
             self.go(view.lower())
             rows = self.rows(view)
-            shown[view] = {name: state[2:].removesuffix(", last known") for name, state, *_ in rows}
+            shown[view] = {
+                row[0]: row[2]
+                if view == "Applications"
+                else row[1][2:].removesuffix(", last known")
+                for row in rows
+            }
         places = {row[0]: row[2].replace(" (last known)", "") for row in rows if row[2] != "—"}
         return shown | {"places": {name: set(on.split(", ")) for name, on in places.items()}}
 

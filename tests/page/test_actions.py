@@ -148,7 +148,7 @@ def test_drain_does_what_the_what_if_view_predicted(tab: Tab, shop: Shop) -> Non
     tab.button("Undrain").click()
     finish(tab, "Undrain beta")
     expect(tab.row("beta")).not_to_contain_text("drained")
-    expect(tab.row("beta")).to_contain_text(re.compile(r"CPU\d+ %Memory\d+ %Network\d"))
+    expect(tab.row("beta")).to_contain_text(re.compile(r"\d+ %\d+ %[\d.]+ \w*B/s"))
 
 
 def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> None:
@@ -209,7 +209,9 @@ def test_buttons_are_disabled_by_role_and_show_the_reason(
     assert not tab.button("Cancel").count()
     link = run("page", "--no-browser", "-c", shop.conf).stdout.strip()
     other = Tab(context, link, "hosts?show=host:beta")
-    expect(other.detail).to_contain_text("Fence, Unfence unavailable: requires the role admin")
+    expect(other.detail).to_contain_text(
+        "Fence, Unfence, Set log level unavailable: requires the role admin"
+    )
     expect(tab.button("Stop")).to_be_enabled()  # all tabs are signed in
     other.page.goto(link)
     expect(other.header).to_contain_text("was already used")

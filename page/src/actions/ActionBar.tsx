@@ -183,8 +183,10 @@ function InPlace(props: ConfirmationProps) {
 
 export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
-  const { field } = action;
-  const [more, setMore] = useState<Params>({});
+  const { field, option } = action;
+  const [entered, setMore] = useState<Params>({});
+  const [hasOption, setOption] = useState(false);
+  const more = { ...entered, ...(hasOption && option?.params) };
   const isMissing = !!field && !more[field.param];
   const [command = "plan_", params] = action.dryRun ?? [];
   const { conflicts, intents, master, rules } = clusterSummary.value;
@@ -239,6 +241,12 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
             />
           </label>
         )
+      )}
+      {option && (
+        <label class="option">
+          <input type="checkbox" onChange={(event) => setOption(event.currentTarget.checked)} />
+          {option.label}
+        </label>
       )}
       {params && (
         <div class="scroll preview" tabIndex={0}>

@@ -20,14 +20,18 @@ export interface Action {
   phrase?: string;
   /** A parameter that the user must enter or choose. It is passed to the dry run too. */
   field?: { param: string; label: string; options?: () => string[] };
+  /** Parameters that the user can add with a checkbox. They are passed to the dry run too. */
+  option?: { label: string; params: Params };
   /** In a bulk action, each command must finish before the next one is sent. */
   isSerial?: boolean;
   /** Why the action is currently disabled. */
   off?: string | false;
 }
 
-const about = (target: string, actions: Omit<Action, "title">[]): Action[] =>
-  actions.map((action) => ({ ...action, title: `${action.label} ${target}` }));
+type Untitled = Omit<Action, "title"> & { title?: string };
+
+const about = (target: string, actions: Untitled[]): Action[] =>
+  actions.map((action) => ({ title: `${action.label} ${target}`, ...action }));
 
 /** Returns why Supvisors' own programs have no actions: they would affect all hosts at once. */
 export const builtInReason = (name: string) =>
@@ -35,6 +39,11 @@ export const builtInReason = (name: string) =>
   "this program is part of Supvisors; use supervisorctl on its host";
 
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";
+
+const onThisHost = () => ({
+  label: `Start on ${seenBy.value}, which serves this page`,
+  params: { strategy: "LOCAL" },
+});
 
 const NOT_RUNNING = "the process is not running";
 const ALREADY_RUNNING = "the process is already running";
@@ -80,7 +89,7 @@ const unless = (off: string | false, actions: Action[]) =>
 const processOff = (namespec: string) =>
   processes.get(namespec) ? builtInReason(namespec) : "no host has this process";
 
-function moveAction(namespec: string): Omit<Action, "title"> {
+function moveAction(namespec: string): Untitled {
   const places = placesOf(namespec);
   return {
     label: "Move",
@@ -132,11 +141,14 @@ export function processActions(namespec: string, isRequired: boolean): Action[] 
     moveAction(namespec),
     {
       label: "Start here",
-      command: "start_process",
-      params: { namespec, strategy: "LOCAL" },
-      dryRun: ["plan_start", { name: namespec, strategy: "LOCAL" }],
-      off: cannotStart,
-      consequence: `The process starts on ${seenBy.value}, which serves this page, if its rule allows that.`,
+      command: "start_args",
+      params,
+      off:
+        disabled ||
+        (placesOf(namespec).includes(seenBy.value) && `${ALREADY_RUNNING} on ${seenBy.value}`),
+      consequence: `The process starts on ${seenBy.value}, which serves this page, regardless of the rules. This works without a master.${
+        where && ` It also runs on ${where}, so this may cause a conflict.`
+      }`,
     },
     {
       label: "Enable",
@@ -231,6 +243,7 @@ export function applicationActions(name: string, isManaged: boolean): Action[] {
     {
       label: "Start",
       ...action("start"),
+      option: onThisHost(),
       off: isComplete && "the application is already running",
       consequence: "Processes that are already running are not affected.",
     },
@@ -294,6 +307,21 @@ export function hostActions(name: string): Action[] {
       consequence:
         "The host rejoins the cluster. A program that runs both there and on another host becomes a conflict.",
     },
+    {
+      label: "Set log level",
+      title: `Set the log level of ${name}`,
+      command: "change_log_level",
+      params: {},
+      field: {
+        param: "level",
+        label: "Level",
+        options: () => ["critical", "error", "warn", "info", "debug"],
+      },
+      off:
+        name !== seenBy.value &&
+        `only the agent that serves this page can be changed; run 'supvisors loglevel' on ${name}`,
+      consequence: "The level applies to the agent's log, until the agent restarts.",
+    },
   ]);
 }
 
@@ -319,18 +347,9 @@ export function clusterActions(): Action[] {
       command: "start_any_process",
       dryRun: ["plan_start_any", {}],
       field: { param: "pattern", label: "Pattern" },
+      option: onThisHost(),
       consequence:
         "Starts the first process that is down, can start, and whose name matches a regular expression.",
-    },
-    {
-      label: "Set log level",
-      command: "change_log_level",
-      field: {
-        param: "level",
-        label: "Level",
-        options: () => ["critical", "error", "warn", "info", "debug"],
-      },
-      consequence: `Sets the log level of the agent on ${seenBy.value}, until that agent restarts.`,
     },
     {
       label: "Reload rules",

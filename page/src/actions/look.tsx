@@ -28,6 +28,7 @@ const ICONS: Record<string, LucideIcon> = {
   stop_process: Square,
   stop_application: Square,
   stop_all_applications: Square,
+  start_args: Play,
   start_on_host: Play,
   start_any_process: Play,
   restart_on_host: RotateCw,

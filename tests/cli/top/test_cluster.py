@@ -180,10 +180,11 @@ def test_usage_is_shown_and_sorted_and_follows_a_moved_process(
 ) -> None:
     start(hosts, "shop:twin", "beta")
     top.find("p", "shop:")
+    unknown_last = r"^  shop:twin +● RUNNING +beta .*B .*\n(.*B .*\n)*  shop:far .*— +—"
     top.press("oo")
-    top.wait("by Memory ↓", r"^  shop:twin +● RUNNING +beta .*B *\n(.*B *\n)*  shop:far .*— +—")
+    top.wait("by Memory ↓", unknown_last)
     top.press("O")
-    top.wait("by Memory ↑", r"^  shop:twin .*B *\n(.*B *\n)*  shop:far ")
+    top.wait("by Memory ↑", unknown_last)
     top.select("shop:twin")
     top.press("my")
     close_outcome(top, "✓ shop:twin was moved to alpha")
