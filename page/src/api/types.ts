@@ -120,7 +120,7 @@ export interface ClusterSummary {
   intents: Intent[];
   /** The applications that the rules file defines. */
   managed: string[];
-  /** By namespec; `APP:*` stands for the processes of an application that are not listed. */
+  /** By namespec. A managed process that is not listed has as many copies as it should. */
   copies: Record<string, { expected?: number; running?: number }>;
   conflicts: string[];
   fenced: string[];

@@ -28,7 +28,8 @@ export function copiesOf(name: string): Copies {
   const body = processes.peek(name)?.body;
   if (!body) return { running: 0 };
   const { copies } = clusterSummary.value;
-  const { expected, running } = copies[name] ?? copies[`${body.application_name}:*`] ?? {};
+  const usual = (managed.value.has(body.application_name) && body.addresses.length) || undefined;
+  const { expected, running } = copies[name] ?? { expected: usual };
   // The summary may be older than the status, so it can only lower the count.
   const present = body.statename === "RUNNING" ? body.addresses.length : 0;
   return { running: Math.min(running ?? present, present), wanted: expected };

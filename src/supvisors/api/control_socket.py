@@ -67,7 +67,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
         application_health: the value of a `HealthLevel` for each application, by name.
         problems: the warnings grouped by cause, each a `ClusterProblemBody`, the worst first.
         managed: the applications that the rules file defines.
-        copies: a `CopyCountsBody` by namespec, or by `group:*` for the rest of a group.
+        copies: a `CopyCountsBody` by namespec, for the processes with unusual numbers.
     """
 
     address: str = ""

@@ -206,7 +206,7 @@ class SummaryBody(TypedDict):
     """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
 
     `stream` identifies the event publisher. `managed` lists the applications that the rules file
-    defines. In `copies`, `group:*` stands for the processes of a group that are not listed.
+    defines. `copies` leaves out the processes that have as many copies as they should.
     """
 
     address: str

@@ -452,7 +452,7 @@ class Core:
     def brief_view(self) -> ClusterView:
         """Return the view for the cluster summary, which is cheap while most processes are well.
 
-        It may lack `processes`, `infos` and the intents that start a process.
+        It may lack `processes`, and the `infos` and start intents of regular processes.
         """
         return self._report.view(is_brief=True)
 

@@ -16,8 +16,8 @@ from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
-from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.state.process_table import reports_on
+from supvisors.core.state.process import Process, ProcessOnAddress
+from supvisors.core.state.process_table import in_order, reports_on
 from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
 from supvisors.model import AddressState, AddressStatus, HealthLevel
 
@@ -314,13 +314,16 @@ class SelfReport:
         findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)
+        counted = listed or in_order(
+            views.irregular().union(filter(_needs_counting, self._processes.unsorted()))
+        )
         return ClusterView(
             self._system_state.status,
             master.name if master is not None else None,
             self.addresses(),
             tuple(self._publisher.applications()),
             tuple(each.status for each in listed if each.status is not None),
-            reports_on(listed),
+            reports_on(counted),
             tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
             (
@@ -389,3 +392,10 @@ class SelfReport:
             if address.state is AddressState.RUNNING:
                 digests = self.digests if address.heartbeat is None else address.heartbeat.digests
                 yield address.name, digests.rules
+
+
+def _needs_counting(process: Process) -> bool:
+    """Return whether the status of a process may not show how many copies run and should run."""
+    if not process.managed:
+        return process.has_mixed_states
+    return len(process.present) > 1 or not process.rule.single

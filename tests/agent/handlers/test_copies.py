@@ -10,7 +10,7 @@ import pytest
 from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
-from supvisors.model import BY_SURVIVAL, DEFAULT_TIMING, ProcessInfo, ProcessState
+from supvisors.model import BY_SURVIVAL, DEFAULT_TIMING, PRESENT_STATES, ProcessInfo, ProcessState
 from supvisors.rules import parse_rules
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, context_for
 
@@ -31,7 +31,10 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
     rules, _ = parse_rules(text.encode(), "rules.xml", ("alpha", "beta"))
     status: Any = perform(replace(context, rules=rules), "get_status", [])
     board: Any = perform(replace(context, rules=rules), "get_board", [])
-    assert board["copies"]["web:*"].get("expected") == status["copies"]["web:db"].get("expected")
+    present = sum(info.state in PRESENT_STATES for info in infos.values())
+    usual = {"expected": present} if present and rule is not None else {}
+    listed = board["copies"].get("web:db", usual)
+    assert listed.get("expected") == status["copies"]["web:db"].get("expected")
     assert ("web" in board["managed"]) == (rule is not None)
     return status["copies"]["web:db"]
 
@@ -72,11 +75,10 @@ def test_many_copies_are_counted_but_not_listed() -> None:
     assert copies(None, dict.fromkeys("abcdef", RUNNING)) == {"running": 6, "hosts": []}
 
 
-def test_summary_lists_only_the_processes_that_differ_from_their_group() -> None:
+def test_summary_lists_only_the_processes_with_unusual_numbers() -> None:
     usual = [ProcessOnAddress("alpha", replace(RUNNING, name=f"p{n}")) for n in range(100)]
     starting = replace(RUNNING, state=ProcessState.STARTING)
     mixed = [ProcessOnAddress("alpha", RUNNING), ProcessOnAddress("beta", starting)]
     board: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_board", [])
-    assert sorted(board["copies"]) == ["web:*", "web:db"]
+    assert sorted(board["copies"]) == ["web:db"]
     assert board["copies"]["web:db"]["running"] == 1
-    assert "running" not in board["copies"]["web:*"]

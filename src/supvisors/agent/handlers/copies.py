@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import Final
@@ -47,26 +46,23 @@ def copies(context: CommandContext) -> dict[str, CopiesBody]:
 def copy_counts(view: ClusterView, rules: RuleBook) -> dict[str, CopyCountsBody]:
     """Return those numbers of `copies` that a client cannot derive from the process statuses.
 
-    To keep the summary small, the key `group:*` stands for the processes of a group that have its
-    most common numbers. A host that sees only a part of the cluster returns nothing.
+    A process is left out if all its copies are RUNNING or none is, and if the number that should
+    run is the usual one: as many as there are for a managed process, and undetermined if there are
+    none or it is not managed. A host that sees only a part of the cluster returns nothing.
     """
     if view.is_partial:
         return {}
     expectation = _Expectation(view, rules)
-    groups: defaultdict[str, dict[str, tuple[int | None, int | None]]] = defaultdict(dict)
+    found: dict[str, CopyCountsBody] = {}
     for name, group in groupby(view.infos, lambda each: each.info.namespec):
         reports = list(group)
         present = {e.address: e.info.state for e in reports if e.info.state in PRESENT_STATES}
         running = sum(state is ProcessState.RUNNING for state in present.values())
-        groups[reports[0].info.group][name] = (
-            expectation.of(reports, set(present)),
-            running if 0 < running < len(present) else None,
-        )
-    found: dict[str, CopyCountsBody] = {}
-    for application, counts in groups.items():
-        ((usual, _),) = Counter(counts.values()).most_common(1)
-        found[f"{application}:*"] = _counts_body(*usual)
-        found |= {name: _counts_body(*each) for name, each in counts.items() if each != usual}
+        is_mixed = 0 < running < len(present)
+        is_managed = rules.is_managed(reports[0].info.group)
+        expected = expectation.of(reports, set(present)) if is_managed else None
+        if is_mixed or (is_managed and expected != (len(present) or None)):
+            found[name] = _counts_body(expected, running if is_mixed else None)
     return found
 
 

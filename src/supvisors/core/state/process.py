@@ -204,6 +204,11 @@ class Process:
         return [a for a in self.alive if infos[a].state is not ProcessState.STOPPING]
 
     @property
+    def has_mixed_states(self) -> bool:
+        """Whether the process is RUNNING on some hosts, and starting or stopping on others."""
+        return 0 < self._counts % (1 << _COUNT_BITS) < len(self.present)
+
+    @property
     def decision(self) -> str:
         """The reason why Supvisors overrides the process's state with FATAL, or ''."""
         decided = self.decided
