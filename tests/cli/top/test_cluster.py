@@ -180,7 +180,7 @@ def test_usage_is_shown_and_sorted_and_follows_a_moved_process(
 ) -> None:
     start(hosts, "shop:twin", "beta")
     top.find("p", "shop:")
-    unknown_last = r"^  shop:twin +● RUNNING +beta .*B .*\n(.*B .*\n)*  shop:far .*— +—"
+    unknown_last = r"^  shop:twin +● RUNNING +beta .*B.*\n(.*B.*\n)*  shop:far .*— +—"
     top.press("oo")
     top.wait("by Memory ↓", unknown_last)
     top.press("O")
