@@ -84,13 +84,13 @@ def test_rows_stay_under_the_pointer_and_actions_keep_their_target(
     expect(tab.row("app0:p20")).to_contain_text("RUNNING")
     tab.page.mouse.down()
     tab.page.mouse.up()
-    tab.button("Stop").click()
-    place = tab.button("Stop app0:p30").bounding_box()
+    tab.button("Disable").click()
+    place = tab.button("Disable app0:p30").bounding_box()
     change(agent, [10, 11, 30, 40], RUNNING)
     expect(tab.main).to_contain_text("No processes match the filter")
-    assert tab.button("Stop app0:p30").bounding_box() == place
-    tab.button("Stop app0:p30").click()
-    expect(tab.command_result("Stop app0:p30")).to_contain_text("rejected")
+    assert tab.button("Disable app0:p30").bounding_box() == place
+    tab.button("Disable app0:p30").click()
+    expect(tab.command_result("Disable app0:p30")).to_contain_text("rejected")
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("http.*"))
 
 
