@@ -37,7 +37,12 @@ def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> No
     assert shop.places("shop:db") == ["gamma"]
     expect(tab.grid("Copies").get_by_role("row", name="gamma")).to_contain_text("RUNNING")
     assert tab.inspect("tables-2") == []
-    tab.go("processes?show=process:tool:idle")
+
+
+def test_start_here_and_the_log_level_apply_to_the_serving_host(
+    context: BrowserContext, shop: Shop
+) -> None:
+    tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
     tab.button("Start here").click()
     tab.button("Start here tool:idle").click()
     finish(tab, "Start here tool:idle")
