@@ -178,6 +178,7 @@ RESULTS = {
     "get_process_rules": "The rules.",
     "get_process_facts": "One struct per process and host. Missing values are empty strings.",
     "why": "Its rules, the hosts that cannot run it, and recent state changes.",
+    "why_application": "One struct per process.",
     "start_any_process": "The namespec of the process that was started.",
     "tail_process": "The text.",
     "read_output": "The text, and the `offset` and `file` for the next call.",

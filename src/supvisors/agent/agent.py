@@ -518,6 +518,7 @@ class Agent:
             backups=BackupFile(self._core.backups, settings.cluster_name),
             set_log_level=self._set_log_level,
             availability=self._events.availability.of,
+            why_application=self._core.why_application,
         )
 
     def _set_log_level(self, level: str) -> None:

@@ -367,6 +367,25 @@ class WhyBody(StateBody):
     transitions: list[TransitionBody]
 
 
+class ProcessReasonBody(TypedDict):
+    """The dependencies of one process of an application, and the reason for its state.
+
+    `requires` holds application names and namespecs. `state`, `reason` and `why` are those of the
+    process's `SlotBody` that most needs attention, and may be empty for an unmanaged process.
+    `subject` is the host, process or application that the reason is about, or empty.
+    """
+
+    namespec: str
+    start_sequence: int
+    required: bool
+    wait_exit: bool
+    requires: list[str]
+    state: str
+    reason: str
+    subject: str
+    why: str
+
+
 class FactsBody(StateBody):
     """The state and the last exit of one process on one host."""
 

@@ -104,6 +104,7 @@ from supvisors.core.view import (
     LeaseState,
     ProcessExplanation,
     ReachableDirector,
+    SlotStatus,
     Statuses,
 )
 from supvisors.model import AddressStatus, Topology
@@ -500,6 +501,10 @@ class Core:
     def why(self, named: str) -> ProcessExplanation | None:
         """Return the explanation of a process's state, or None if no host has that namespec."""
         return self._orchestrator.views.why(named)
+
+    def why_application(self, name: str) -> dict[str, SlotStatus | None]:
+        """Return the status of each process of an application; empty for an unknown name."""
+        return self._orchestrator.views.why_application(name)
 
     def local_run(self, namespec: str) -> Run | None:
         """Return the last run of a program on this host, or None if it has had none."""

@@ -188,6 +188,7 @@ class SlotStatus:
         reason: the value of a `Reason`, or "no_master".
         text: a message that explains the state.
         hint: what an operator can do about it, or ''.
+        subject: the host, process or application that the reason is about, or ''.
     """
 
     replica: str
@@ -195,6 +196,7 @@ class SlotStatus:
     reason: str
     text: str
     hint: str
+    subject: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -109,6 +109,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "get_status": queries.status,
     "get_process_facts": explain.process_facts,
     "why": explain.why,
+    "why_application": explain.why_application,
     "start_application": control.start_application,
     "stop_application": control.stop_application,
     "restart_application": control.restart_application,

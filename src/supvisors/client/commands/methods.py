@@ -211,6 +211,10 @@ class CommandMethods:
         """Return the rules of an application."""
         return cast(results.NamedApplicationRule, await self._call("get_application_rules", name))
 
+    async def why_application(self, name: str) -> list[results.ProcessReasonBody]:
+        """Return what each process of an application depends on, and what it waits for."""
+        return cast(list[results.ProcessReasonBody], await self._call("why_application", name))
+
     async def start_application(self, name: str, *, strategy: str = "", wait: bool = True) -> None:
         """Start an application, following its start sequence."""
         await self._call("start_application", strategy, name, wait)

@@ -150,19 +150,20 @@ class Reconciler:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
 
-    def describe(self, namespec: str) -> list[Outcome]:
-        """Run `reconcile()` for one program and return the results, without caching them.
+    def describe(self, *namespecs: str) -> list[Outcome]:
+        """Run `reconcile()` for programs of one application, and return the results uncached.
 
-        Unlike the cached results, these always name the program that it is currently waiting for.
+        Unlike the cached results, these always name the program that each is currently waiting for.
         """
-        keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]
-        name = application_of(namespec)
+        keys = [o.slot.key for each in namespecs for o in self.of_program(each).values()]
+        name = application_of(namespecs[0])
         sampled = [outcome.slot.key for outcome in self.samples(name)]
         if self._slots.application_rule(name).is_colocated:
             keys = sorted(outcome.slot.key for outcome in self.of_application(name))
         application = self.application(name, dict.fromkeys([*keys, *sampled]))
         outcomes = reconcile(self._slots.cluster(may_act=False), application).outcomes
-        return [outcome for outcome in outcomes if outcome.slot.namespec == namespec]
+        named = set(namespecs)
+        return [outcome for outcome in outcomes if outcome.slot.namespec in named]
 
     def take_endings(self) -> list[Cause]:
         """Return and forget the crashes for which the cluster must shut down or restart."""

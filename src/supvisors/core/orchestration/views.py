@@ -13,7 +13,16 @@ from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler import homes
-from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Reason, Slot, State
+from supvisors.core.reconciler.model import (
+    FAILURES,
+    UNSETTLED,
+    Cluster,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+)
 from supvisors.core.reconciler.rounds import APPLICATION_STARTS
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
@@ -36,6 +45,8 @@ _ORDERED: Final = APPLICATION_STARTS | {
 }
 #: Only a master can act on these, or determine that no host fits.
 _NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
+#: The cached outcome of such a slot may name a program that no longer holds it up.
+_HELD_BY_OTHERS: Final = (State.BLOCKED, State.WAITING)
 _NO_MASTER: Final = (
     "it was not started, because this host has no master or lacks the master's latest assignments",
     "run 'supvisors status' to see which hosts are missing",
@@ -244,7 +255,7 @@ class Views:
         if process is None or process.status is None:
             return None
         cluster = self.cluster()
-        described = self.outcomes(namespec, (State.BLOCKED, State.WAITING))
+        described = self.outcomes(namespec, _HELD_BY_OTHERS)
         statuses = tuple(self.status(cluster, each) for each in described)
         blocked = (each.text for each in statuses if each.state is State.BLOCKED)
         places = []
@@ -272,6 +283,24 @@ class Views:
             self._desired.arguments(namespec, self._addresses.local.name),
         )
 
+    def why_application(self, name: str) -> dict[str, SlotStatus | None]:
+        """Return the status of each process of an application, by namespec.
+
+        A program with replicas is represented by the one that most needs attention. The status is
+        None for a program that is not managed and for which no start was requested.
+        """
+        outcomes = list(self._reconciler.of_application(name))
+        held = {o.slot.namespec for o in outcomes if o.status.state in _HELD_BY_OTHERS}
+        if held:
+            outcomes = [each for each in outcomes if each.slot.namespec not in held]
+            outcomes += self._reconciler.describe(*sorted(held))
+        worst = {each.slot.namespec: each for each in sorted(outcomes, key=_urgency)}
+        cluster = self.cluster()
+        names = (each.namespec for each in self._processes.members(name) if each.status is not None)
+        return {
+            each: self.status(cluster, worst[each]) if each in worst else None for each in names
+        }
+
     def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus:
         """Return the state of a program or replica, with its explanation."""
         status = outcome.status
@@ -284,9 +313,8 @@ class Views:
         elif status.state is State.BLOCKED:
             blocker = self._blocker(status.subject)
         text = explain.explain(cluster, outcome, blocker)
-        return SlotStatus(
-            replica, status.state, status.reason.value, text, explain.hint(cluster, outcome)
-        )
+        hint = explain.hint(cluster, outcome)
+        return SlotStatus(replica, status.state, status.reason.value, text, hint, status.subject)
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)
@@ -309,6 +337,12 @@ def _why_not(
         if process.is_alive_at(address) and cluster.host(address.name).drain is None:
             return "already runs it"
     return explain.why_not(cluster, slot, address.name, failed_hosts)
+
+
+def _urgency(outcome: Outcome) -> tuple[bool, bool, bool, str]:
+    """Return a sort key that is highest for a failed replica, then for an unsettled one."""
+    state = outcome.status.state
+    return state in FAILURES, state in UNSETTLED, state is State.READY, outcome.slot.replica
 
 
 def _local_host(outcome: Outcome) -> str:

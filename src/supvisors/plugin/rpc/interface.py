@@ -392,6 +392,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         """
         return self._forward("get_application_rules", (application_name,), required_role="watch")
 
+    def why_application(self, application_name: Any) -> Any:
+        """Return what each process of an application depends on, and what it waits for.
+
+        @param string application_name  The name of the application.
+        @return array result  One struct per process.
+        """
+        return self._forward("why_application", (application_name,), required_role="watch")
+
     def start_application(self, strategy: Any, application_name: Any, wait: Any = True) -> Any:
         """Start an application, following its start sequence.
 
