@@ -4,7 +4,17 @@ import { pressedByKey } from "./actions/ActionBar";
 import { Dialog } from "./components/Dialog";
 import { toggleProblemsOnly } from "./components/FilterBar";
 import { Pairs } from "./components/text";
-import { go, linkTo, linkToDetail, query, singleKeys, VIEWS, type View } from "./state/route";
+import {
+  go,
+  linkTo,
+  linkToDetail,
+  query,
+  singleKeys,
+  VIEWS,
+  type View,
+  view,
+  viewPlace,
+} from "./state/route";
 
 export const isKeyListOpen = signal(false);
 
@@ -28,7 +38,8 @@ function withFilter(action: () => void): void {
 
 /** Handles a single-key shortcut, and returns whether the key is bound. */
 function pressSingle(key: string, target: HTMLElement): boolean {
-  const chosen = target.dataset.cursor ?? query.value.show;
+  const chosen =
+    target.dataset.cursor ?? query.value.show ?? (view.value === "application" && viewPlace.value);
   const [action, tab] = [ACTIONS[key], TABS[key]];
   if (isAfterG) {
     isAfterG = key === "g";

@@ -19,7 +19,7 @@ from tests.runner.requirements import AXE, REQUIREMENTS
 from tests.web.harness import Caller
 
 ARTEFACTS = ROOT / "build" / "screenshots"
-VIEWS = "overview hosts applications processes timeline what-if settings".split()
+VIEWS = "overview hosts applications processes timeline settings".split()
 VIOLATIONS = """addEventListener("securitypolicyviolation",
     (event) => reportError(new Error(`CSP: ${event.violatedDirective} ${event.blockedURI}`)))"""
 #: Messages of success would fade before a test on a busy machine has read them.

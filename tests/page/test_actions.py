@@ -100,7 +100,12 @@ def test_failure_stays_visible_across_views_until_dismissed(tab: Tab) -> None:
 def test_application_action_shows_its_planned_steps_and_then_its_progress(
     tab: Tab, shop: Shop
 ) -> None:
-    tab.go("applications?show=application:shop")
+    tab.go("applications")
+    tab.row("shop").click()
+    tab.main.get_by_role("link", name="What if").click()
+    tab.button("is stopped").click()
+    expect(tab.main.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
+    tab.main.get_by_role("link", name="Processes").click()
     expect(tab.grid("Start sequence")).to_contain_text(
         re.compile("1shop:loader.*2shop:db.*3shop:web_9.*3shop:web_10")
     )
@@ -112,12 +117,19 @@ def test_application_action_shows_its_planned_steps_and_then_its_progress(
     tab.button("Start shop").click()
     progress = "now: start shop:loader (RUNNING) · then: start shop:db"
     expect(tab.command_result("Start shop")).to_contain_text(progress)
+    tab.main.get_by_role("link", name="Graph").click()
+    node = tab.main.get_by_role("list", name="Start order").get_by_role("link", name="db Step 2")
+    expect(node).to_contain_text("Waiting for shop:loader")
+    node.press("Enter")
+    expect(tab.detail.get_by_role("heading", name="Process shop:db")).to_be_visible()
+    tab.keys("Escape")
+    expect(node).to_be_focused()
     tab.go("timeline?kind=plan")
     expect(tab.main).to_contain_text(progress)
     shop.gate.unlink()
     finish(tab, "Start shop")
     expect(tab.grid("Timeline")).to_contain_text(re.compile("start finished[^:]*eve by http"))
-    tab.go("applications?show=application:shop")
+    tab.go("application?name=shop")
     for label, step in (
         ("Restart", "1 stop shop:web_9 alpha"),
         ("Rolling restart", "2 start shop:db beta"),
@@ -129,17 +141,17 @@ def test_application_action_shows_its_planned_steps_and_then_its_progress(
 
 
 def test_an_application_without_a_rule_stops_all_at_once(tab: Tab, shop: Shop) -> None:
-    tab.go("applications?show=application:ntp")
+    tab.go("application?name=ntp")
     confirm(tab, "Stop", "ntp", "1 stop ntp:ntp alpha", "1 stop ntp:ntp gamma")
     assert not shop.places("ntp")
 
 
-def test_drain_does_what_the_what_if_view_predicted(tab: Tab, shop: Shop) -> None:
+def test_drain_does_what_the_dry_run_predicted(tab: Tab, shop: Shop) -> None:
     tab.go("hosts?show=host:beta")
     tab.detail.get_by_role("link", name="What if this host fails?").click()
-    expect(tab.main.get_by_role("row", name="1 start shop:db gamma")).to_be_visible()
-    tab.main.get_by_label("What if").select_option(label="a host is drained")
-    expect(tab.main.get_by_role("row", name="1 stop shop:db beta")).to_be_visible()
+    expect(tab.detail.get_by_role("row", name="1 start shop:db gamma")).to_be_visible()
+    tab.button("is drained").click()
+    expect(tab.detail.get_by_role("row", name="1 stop shop:db beta")).to_be_visible()
     assert shop.places("shop:db") == ["beta"]
     tab.go("hosts?show=host:beta")
     confirm(tab, "Drain", "beta", "1 stop shop:db beta", "2 start shop:db gamma")

@@ -30,7 +30,7 @@ DETAILS = {
     "own-timeline": "host:beta&tab=timeline",
     "host": "host:alpha&tab=statistics",
     "site": "site",
-    "application": "application:shop",
+    "what-if": "host:beta&tab=what+if",
 }
 
 
@@ -96,6 +96,12 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     def click(fragment: str) -> None:
         page.get_by_text(fragment, exact=True).first.click()
 
+    narration = page.get_by_role("region", name="Demo")
+    expect(narration).to_contain_text("all demo steps are done")
+    narration.get_by_role("button", name="Previous message").click()
+    expect(narration).to_contain_text("resolved the conflict")
+    narration.get_by_role("button", name="Hide the narration").click()
+    expect(narration).to_have_count(0)
     # What is wrong?
     read("office:printer is FATAL.*exit code 3")
     click("office:printer")
@@ -127,6 +133,7 @@ def test_every_view_passes_accessibility_checks_and_fits_the_viewport(
     links = {view: view for view in VIEWS} | {
         name: f"settings?show={show}" for name, show in DETAILS.items()
     }
+    links |= {"api": "api", "application": "application?name=shop"}
     faults = []
     with profile(
         browser, viewport={"width": width_px, "height": 800}, color_scheme=look

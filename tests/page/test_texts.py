@@ -5,6 +5,7 @@ The host has no anonymous role, so these tests also cover signing in.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,7 +17,7 @@ from supvisors.api.roles import Role
 from tests.live.harness import wait_for
 from tests.page.browser import VIEWS, Tab
 from tests.ports import internal_port
-from tests.web.harness import Host, hosted
+from tests.web.harness import Host, hosted, succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")
 
@@ -211,9 +212,46 @@ def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host:
     routes.page.get_by_text("GET /api/v1/me", exact=True).click()
     routes.button("Send request").click()
     expect(routes.main).to_contain_text('"bob"')
+    routes.page.close()
     host.tokens.remove("bob")
     expect(tab.main).to_contain_text("This server requires you to sign in")
     assert "alpha" not in tab.page.inner_text("body")
+
+
+@pytest.mark.needs("curl")
+def test_api_reference_confirms_changes_and_reads_streams(
+    context: BrowserContext, host: Host
+) -> None:
+    tab = Tab(context, host.alice, "api")
+
+    def route(topic: str, line: str) -> Locator:
+        routes = tab.main.get_by_role("region", name=topic).get_by_role("group")
+        found = routes.filter(has=tab.page.get_by_text(line, exact=True))
+        found.locator("summary").click()
+        return found
+
+    stream = route("Events", "GET /api/v1/events")
+    stream.get_by_role("button", name="Send request").click()
+    expect(stream).to_contain_text("event: snapshot")
+    stop = route("Processes", "POST /api/v1/processes/{namespec}/stop")
+    stop.get_by_label("namespec").fill("echo:echo")
+    stop.get_by_label("wait").select_option("true")
+    stop.get_by_role("button", name="Send request").click()
+    expect(tab.dialog).to_contain_text("""-d '{"wait":true}'""")
+    tab.keys("Enter")  # on Cancel
+    expect(stop).to_contain_text("No request was sent yet")
+    stop.get_by_role("button", name="Send request").click()
+    tab.button("Send POST").click()
+    expect(stop).to_contain_text('"done": true')
+    assert host.supervisord.info("echo")["statename"] == "STOPPED"
+    expect(stream).to_contain_text("alice by http")
+    stream.get_by_role("button", name="Stop reading").click()
+    expect(stream).to_contain_text("You stopped reading")
+    assert str(host.alice.token) not in tab.page.content()
+    assert tab.inspect("api-request") == []
+    curl = stop.locator("pre").first.inner_text().replace("/stop", "/start")
+    succeed("sh", "-c", curl, env=os.environ | {"TOKEN": str(host.alice.token)})
+    assert host.supervisord.info("echo")["statename"] == "RUNNING"
 
 
 def test_host_removed_from_the_address_list_disappears(context: BrowserContext, host: Host) -> None:

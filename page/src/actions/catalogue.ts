@@ -35,7 +35,7 @@ const about = (target: string, actions: Untitled[]): Action[] =>
 
 /** Returns why Supvisors' own programs have no actions: they would affect all hosts at once. */
 export const builtInReason = (name: string) =>
-  /^supvisors(_http)?(:|$)/.test(name) &&
+  /^supvisors(_http|_demo)?(:|$)/.test(name) &&
   "this program is part of Supvisors; use supervisorctl on its host";
 
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";

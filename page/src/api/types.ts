@@ -234,6 +234,20 @@ export interface Why {
   transitions: { date_ms: number; address: string; to: string; why: string }[];
 }
 
+export interface ProcessReason {
+  namespec: string;
+  start_sequence: number;
+  required: boolean;
+  wait_exit: boolean;
+  /** Application names and namespecs. */
+  requires: string[];
+  state: string;
+  reason: string;
+  /** The host, process or application that the reason is about, or "". */
+  subject: string;
+  why: string;
+}
+
 export interface HostFacts extends ExitFacts {
   address: string;
   statename: string;
@@ -248,6 +262,7 @@ export interface HostFacts extends ExitFacts {
 /** The result types of the read-only commands. */
 export interface Results {
   why: Why;
+  why_application: ProcessReason[];
   get_process_facts: HostFacts[];
   get_process_rules: Rule[];
   get_application_rules: Rule;

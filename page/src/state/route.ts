@@ -12,10 +12,10 @@ export const VIEWS = {
   applications: ["Applications", "a"],
   processes: ["Processes", "p"],
   timeline: ["Timeline", "t"],
-  "what-if": ["What if", "i"],
   settings: ["Settings", "s"],
   logs: ["Logs", ""],
   application: ["Application", ""],
+  api: ["HTTP API", ""],
 } as const;
 
 /** The views in the tab bar. */
@@ -32,7 +32,7 @@ export type View = keyof typeof VIEWS;
 export type Kind = "host" | "application" | "process";
 
 /** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
-export type Query = Filter & { name?: string } & Partial<
+export type Query = Filter & { name?: string; section?: string; group?: string } & Partial<
     Record<
       "by" | "sort" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
       string
@@ -54,6 +54,11 @@ export const query = computed<Query>(() =>
   Object.fromEntries(new URLSearchParams(hash.value.replace(/^[^?]*/, ""))),
 );
 
+/** Identifies the current view as the `place` of its action buttons. */
+export const viewPlace = computed(() =>
+  view.value === "application" ? `application:${query.value.name}` : view.value,
+);
+
 /** Returns the link of a view; empty keys are left out. */
 export function linkTo(to: View, keys: Query = {}): string {
   const text = `${new URLSearchParams(Object.entries(keys).filter(([, value]) => value))}`;
@@ -63,9 +68,11 @@ export function linkTo(to: View, keys: Query = {}): string {
 /** Returns the link to the current view with some query keys changed. */
 export const linkWith = (keys: Query) => linkTo(view.value, { ...query.value, ...keys });
 
-/** Returns the link that opens an object's detail panel; "" closes the panel. */
+/** Returns the link to an object's detail panel, or to an application's view; "" closes the panel. */
 export const linkToDetail = (show: string, tab = "") =>
-  linkWith({ show, tab, channel: "", on: "" });
+  show.startsWith("application:")
+    ? linkTo("application", { name: show.slice("application:".length) })
+    : linkWith({ show, tab, channel: "", on: "" });
 
 /** Navigates to a link. Typing uses replaceState, so that Back does not undo single letters. */
 export function go(link: string, how: "pushState" | "replaceState" = "pushState"): void {

@@ -137,7 +137,7 @@ export function Settings() {
           About
         </h2>
         <p>
-          Supvisors {caller.value?.version} · <a href="api.html">HTTP API</a> ·{" "}
+          Supvisors {caller.value?.version} · <a href="#/api">HTTP API</a> ·{" "}
           <a href="licenses.txt">Third-party licences</a>
         </p>
       </section>
