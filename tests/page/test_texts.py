@@ -56,7 +56,7 @@ def write_log(host: Host, data: bytes) -> None:
 
 def tail(context: BrowserContext, host: Host) -> tuple[Tab, Locator]:
     tab = Tab(context, host.alice, "logs?of=echo:echo")
-    expect(tab.main).to_contain_text("Following on alpha")
+    expect(tab.main).to_contain_text("· from alpha")
     tab.wait_answered()
     return tab, tab.page.get_by_role("log")
 

@@ -183,6 +183,16 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
           isPressed={isPaused}
           press={() => (isPaused ? resume() : setPaused(true))}
         />
+        {isCompact && (
+          <a
+            class="button"
+            href={linkTo("logs", { of: namespecs.join(), channel, on })}
+            title="Open in the log viewer"
+            aria-label="Open in the log viewer"
+          >
+            <Maximize2 size={16} />
+          </a>
+        )}
         <Choice
           label="Level"
           value={level}
@@ -206,16 +216,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
           options={[["", "Any host"], ...hosts.names.value]}
           choose={(on) => go(linkWith({ on }))}
         />
-        {isCompact ? (
-          <a
-            class="button"
-            href={linkTo("logs", { of: namespecs.join(), channel, on })}
-            title="Open in the log viewer"
-            aria-label="Open in the log viewer"
-          >
-            <Maximize2 size={16} />
-          </a>
-        ) : (
+        {!isCompact && (
           <>
             <Tool
               label="Wrap lines"
@@ -270,10 +271,11 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
       </div>
       <p class="log-status quiet tally">
         {isHeld ? "Paused" : "Following"}
-        {places && ` on ${places}`} ·{" "}
+        {" · "}
         {lines.length < all.length && `${formatNumber(lines.length)} of `}
         {pluralize(all.length, "line")}
         {dropped > 0 && ` · ${formatNumber(dropped)} dropped`}
+        {places && ` · from ${places}`}
       </p>
     </div>
   );

@@ -115,7 +115,9 @@ export class Source {
       this.interrupt();
       // Both channels move, and the first one adds the note.
       if (this.buffer.addresses.get(this.namespec) !== address)
-        this.note(`the process has moved from ${before} to ${address}`);
+        this.note(
+          `the process has moved from ${before} to ${address}; its last output on ${before} may be missing`,
+        );
     } else if (this.obstacle) this.note(`the ${this.channel} log can be read again`);
     if (gap && !hasMoved) {
       this.interrupt();

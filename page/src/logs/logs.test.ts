@@ -84,7 +84,11 @@ test("a failover is noted once for both channels, and resets the colour", () => 
   err.apply(piece(""));
   err.apply(piece("", 0, "3@b", true));
   out.apply(piece("new\n", 4, "2@b", true));
-  expect(texts()).toEqual(["old", "the process has moved from a to b", "new"]);
+  expect(texts()).toEqual([
+    "old",
+    "the process has moved from a to b; its last output on a may be missing",
+    "new",
+  ]);
   expect(buffer.lines.at(-1)).toMatchObject({ address: "b", runs: [] });
 });
 
