@@ -30,7 +30,9 @@ LINKS = {
     "process-statistics": "processes?show=process:shop:db&tab=statistics",
     "host-detail": "hosts?show=host:beta",
     "cluster-detail": "overview?show=site",
-    "application-detail": "applications?show=application:shop",
+    "api": "api",
+    "host-what-if": "hosts?show=host:beta&tab=what+if",
+    "application-processes": "application?name=shop&section=processes",
 }
 
 
@@ -63,7 +65,7 @@ def test_every_view_is_saved_and_passes_accessibility_checks(
         for name, link in LINKS.items():
             tab.go(link)
             inspect(name)
-        tab.detail.get_by_role("button", name="Stop", exact=True).click()
+        tab.button("Stop").click()
         inspect("dialog")
         tab.keys("Escape", "?")
         inspect("keys")
