@@ -237,7 +237,7 @@ def test_keyboard_alone_reaches_all_views_and_stops_a_process(tab: Tab, shop: Sh
     tab.keys("?")
     expect(tab.dialog).to_contain_text("show only problems")
     tab.keys("Escape")
-    for key, view in zip("ohaptis", VIEWS, strict=True):
+    for key, view in zip("ohapts", VIEWS, strict=True):
         tab.keys("g", key)
         expect(tab.page.get_by_role("heading", level=1)).to_have_text(
             view.replace("-", " ").capitalize()
