@@ -208,7 +208,7 @@ def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host:
     tab.main.get_by_label("Token").fill(str(host.caller("bob", Role.VIEW).token))
     tab.keys("Enter")
     expect(tab.row("echo:echo")).to_be_visible()
-    routes = Tab(context, f"{host.anonymous.url}/api.html")
+    routes = Tab(context, f"{host.anonymous.url}/#/api")
     routes.page.get_by_text("GET /api/v1/me", exact=True).click()
     routes.button("Send request").click()
     expect(routes.main).to_contain_text('"bob"')
