@@ -150,13 +150,11 @@ function OneApplication({ name }: { name: string }) {
             <HealthBadge status={clusterSummary.value.application_health[name]} />
             <State name={body?.statename ?? "removed"} />
             <Failure name={name} />
-          </p>
-          <div class="line">
-            <Progress names={names} reasons={reasons} />
             <a class="button small" href={linkTo("logs", { of: `${name}:*` })}>
               <ScrollText /> Logs
             </a>
-          </div>
+          </p>
+          <Progress names={names} reasons={reasons} />
         </div>
         <ActionBar
           place={`application:${name}`}
