@@ -97,14 +97,18 @@ def test_failure_stays_visible_across_views_until_dismissed(tab: Tab) -> None:
     expect(tab.detail.get_by_role("log")).to_contain_text("no disk")
 
 
-def test_application_action_shows_its_planned_steps_and_then_its_progress(
-    tab: Tab, shop: Shop
-) -> None:
+def test_application_view_previews_a_stop(tab: Tab) -> None:
     tab.go("applications")
     tab.row("shop").click()
     tab.main.get_by_role("link", name="What if").click()
     tab.button("is stopped").click()
     expect(tab.main.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
+
+
+def test_application_action_shows_its_planned_steps_and_then_its_progress(
+    tab: Tab, shop: Shop
+) -> None:
+    tab.go("application?name=shop")
     tab.main.get_by_role("link", name="Processes").click()
     expect(tab.grid("Start sequence")).to_contain_text(
         re.compile("1shop:loader.*2shop:db.*3shop:web_9.*3shop:web_10")

@@ -144,7 +144,7 @@ async def _tour_in_web_ui(
         console.print(
             f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
             "Look at 'Problems' first: office:printer cannot start. Click a process name to\n"
-            "see where it runs, why, and its output. The demo describes each step there and below.\n"
+            "see where it runs, why, and its output. Each step is described there and below.\n"
             "Before the first step, it waits a while for you to open the web UI.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
             "Ctrl-C ends the demo.\n",
