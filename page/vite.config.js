@@ -1,5 +1,6 @@
 // Builds the web UI into the Python package. File names do not change from build to build.
 import { createHash } from "node:crypto";
+import { appendFileSync, readFileSync } from "node:fs";
 
 /** uPlot hands `navigator.language` to Intl, which throws for the "en-US@posix" of a bare Linux. */
 const defaultLocale = {
@@ -24,6 +25,17 @@ const oneBuild = {
   },
 };
 
+/** dagre's bundle contains graphlib, so Vite does not see that library or list its licence. */
+const graphlibLicence = {
+  name: "graphlib-licence",
+  writeBundle({ dir }) {
+    const read = (file) => readFileSync(`node_modules/@dagrejs/graphlib/${file}`, "utf8");
+    const { name, version, license } = JSON.parse(read("package.json"));
+    const text = `\n## ${name} - ${version} (${license})\n\n${read("LICENSE")}`;
+    appendFileSync(`${dir}/licenses.txt`, text);
+  },
+};
+
 const output = {
   entryFileNames: "assets/page.js",
   chunkFileNames: "assets/page-[name].js",
@@ -32,7 +44,7 @@ const output = {
 
 export default {
   base: "./", // a proxy may publish the server under a sub-path
-  plugins: [defaultLocale, oneBuild],
+  plugins: [defaultLocale, oneBuild, graphlibLicence],
   worker: { rolldownOptions: { output: { entryFileNames: "assets/worker-[name].js" } } },
   build: {
     outDir: "../src/supvisors/web/static",
