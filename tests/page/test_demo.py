@@ -103,7 +103,8 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     narration.get_by_role("button", name="Hide the narration").click()
     expect(narration).to_have_count(0)
     # What is wrong?
-    read("office:printer is FATAL.*exit code 3")
+    read("office:printer is down")
+    read("does not start on alpha.*exit code 3")
     click("office:printer")
     read("out of paper")
     # Where does it run?
