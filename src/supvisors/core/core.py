@@ -357,7 +357,7 @@ class Core:
             case Wake():
                 self._refresh(now)
             case AgentLeaving(with_supervisord=with_supervisord):
-                self._leave(now, with_supervisord or self._tap.leaving == "shutdown")
+                self._leave(now, with_supervisord or self._has_shut_down())
             case SetFence() | SetAbsence() | ExtraArgsChanged() | RecoverQuorum():
                 self._handle_operator_input(input_)
             case DirectCommand() | MasterRequest() | RemoteQuery():
@@ -589,6 +589,17 @@ class Core:
     def _refresh(self, now: float) -> None:
         if self._refresh_due_s is not None and now >= self._refresh_due_s:
             self._publish_addresses(now)
+
+    def _has_shut_down(self) -> bool:
+        """Return whether supervisord is shutting down, and has stopped all managed programs.
+
+        Supervisord stops the agent last. An agent that exits earlier, for example to change its
+        role, must not let the master replace programs that are still stopping.
+        """
+        local = self._local
+        return self._tap.leaving == "shutdown" and not any(
+            each.managed and each.is_alive_at(local) for each in self._processes.known_to(local)
+        )
 
     def _leave(self, now: float, with_supervisord: bool) -> None:
         self._left = True
