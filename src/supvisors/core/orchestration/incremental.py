@@ -593,7 +593,8 @@ class Reconciler:
             ):
                 self._groups[other].held_up[name] = None
         self._not_held_up.pop(name, None)
-        if any(each.state in _DUE and each.cause.kind in AUTOMATIC_STARTS for each in statuses):
+        due = (each for each in statuses if each.state in _DUE or each.reason is Reason.REQUIREMENT)
+        if any(each.cause.kind in AUTOMATIC_STARTS for each in due):
             self._not_held_up[name] = application.rule.start_sequence
 
     def _activity(self, application: Application, status: Status) -> _Activity | None:

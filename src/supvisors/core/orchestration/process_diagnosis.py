@@ -409,6 +409,7 @@ class ProcessDiagnosis:
         # Hosts that its rule does not allow may still have it, so that it is still listed.
         is_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
         is_absent = all(each.status.state is State.ABSENT for each in outcomes)
+        is_fatal = process.status.state is ProcessState.FATAL
         for outcome in outcomes if process.managed else ():
             state = outcome.status.state
             reason = outcome.status.reason
@@ -420,13 +421,14 @@ class ProcessDiagnosis:
                 or state in FAILURES
                 or state in (State.STARTABLE, State.WAITING)
                 or (reason is Reason.HOST_DRAINED and is_absent)
+                or (reason is Reason.HOST_UNREACHABLE and is_absent and not is_fatal)
                 or (reason is Reason.HALTED and is_in_sequence)
                 or (reason is Reason.NOT_REQUESTED and is_in_sequence and is_failing)
                 or (is_needed and state is not State.ABSENT)
             ):
                 status = self._views.status(cluster, outcome)
                 return status.text, status.hint or fix
-        if process.status.state is not ProcessState.FATAL:
+        if not is_fatal:
             return None
         if address in process.forced:
             reported = f"its host {address.name} was lost"
