@@ -455,7 +455,10 @@ MUTANTS = (
         "",
     ),
     Mutant(
-        "status", "start_crashed_program", "run is None or not is_final(slot, run):\n        return None", "run is None:\n        return None"
+        "status",
+        "start_crashed_program",
+        "run is None or not is_final(slot, run):\n        return None",
+        "run is None:\n        return None",
     ),
     Mutant(
         "status",
