@@ -53,7 +53,6 @@ nav:
       - docs/commands.md
       - docs/options.md
       - docs/rules.md
-      - docs/health-status.md
       - docs/event-port.md
       - wire/README.md
       - docs/python-client.md
@@ -64,8 +63,6 @@ nav:
       - docs/glossary.md
       - docs/guarantees.md
       - docs/known-issues.md
-      - docs/compatibility.md
-      - CHANGELOG.md
   - Explanation:
       - docs/concepts.md
       - docs/applications.md
@@ -85,4 +82,4 @@ nav:
       - docs/internals/supervisor.md
       - docs/internals/http-server.md
       - docs/internals/web-ui.md
-      - docs/internals/releasing.md
+      - changelog.d/README.md

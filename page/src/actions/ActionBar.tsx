@@ -2,15 +2,13 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { caller } from "../api/socket";
-import type { Params } from "../api/types";
 import { Dialog } from "../components/Dialog";
 import { Steps } from "../components/plans";
-import { Answered, Choice, Sentence } from "../components/text";
+import { Answered, Sentence } from "../components/text";
 import { clusterSummary, freshness, isJoined } from "../state/cluster";
 import { useQuery } from "../state/query";
 import type { Action } from "./catalogue";
 import { SentCommands, sendCommand } from "./commands";
-import { CommandIcon, isDestructive } from "./look";
 
 /** The action requested by a keyboard shortcut. Links never trigger one, as they are untrusted. */
 export const pressedByKey = signal<{ place: string; label: string } | null>(null);
@@ -23,19 +21,8 @@ export function missingRoleReason(command: string): string {
     : "";
 }
 
-/** Returns why an action cannot be run now, or "". `off` is a reason that overrides its own. */
-export function disabledReason(action: Action, off?: string | false): string {
-  return (
-    (!isJoined.value && "not connected to the agent") ||
-    missingRoleReason(action.command) ||
-    off ||
-    action.off ||
-    ""
-  );
-}
-
 /** Ignores the second click of a double click, which may hit a button that has just appeared. */
-export const isDeliberate = (event: MouseEvent) => event.detail < 2;
+const isDeliberate = (event: MouseEvent) => event.detail < 2;
 
 interface ActionBarProps {
   place: string;
@@ -49,13 +36,18 @@ interface ActionBarProps {
 export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const [asked, setAsked] = useState("");
   const [tried, setTried] = useState("");
-  const whyOff = (action: Action) =>
-    disabledReason(action, off || (isLoading && "the rules are still loading"));
+  const disabledReason = (action: Action) =>
+    (!isJoined.value && "not connected to the agent") ||
+    missingRoleReason(action.command) ||
+    off ||
+    (isLoading && "the rules are still loading") ||
+    action.off ||
+    "";
   const find = (label: string) => actions.find((action) => action.label === label);
   // Keys are easy to press by accident, so a shortcut always asks for confirmation.
   const press = (action: Action, asks = !!action.consequence) => {
-    setTried(whyOff(action) && action.label);
-    if (whyOff(action)) return;
+    setTried(disabledReason(action) && action.label);
+    if (disabledReason(action)) return;
     setAsked(asks ? action.label : "");
     if (!asks) sendCommand(action, place);
   };
@@ -74,16 +66,15 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   );
 
   const confirming = find(asked);
-  const offs = actions.filter(whyOff);
+  const offs = actions.filter(disabledReason);
   const blocked =
     offs.find((action) => action.label === tried) ??
-    offs.find((action) => whyOff(action) !== action.off);
-  const reason = blocked && whyOff(blocked);
+    offs.find((action) => disabledReason(action) !== action.off);
+  const reason = blocked && disabledReason(blocked);
   const labels = actions
-    .filter((action) => whyOff(action) === reason)
+    .filter((action) => disabledReason(action) === reason)
     .map((action) => action.label);
-  const Confirmation =
-    confirming?.dryRun || confirming?.phrase || confirming?.field ? ActionDialog : InPlace;
+  const Confirmation = confirming?.dryRun || confirming?.phrase ? InDialog : InPlace;
   return (
     <div
       class="acts"
@@ -94,12 +85,10 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
           <button
             type="button"
             key={action.label}
-            class={isDestructive(action.command) ? "destructive" : ""}
-            aria-disabled={!!whyOff(action)}
-            title={whyOff(action)}
+            aria-disabled={!!disabledReason(action)}
+            title={disabledReason(action)}
             onClick={(event) => isDeliberate(event) && press(action)}
           >
-            <CommandIcon command={action.command} />
             {action.label}
           </button>
         ))}
@@ -115,7 +104,7 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
         <Confirmation
           key={asked}
           action={confirming}
-          off={whyOff(confirming)}
+          off={disabledReason(confirming)}
           end={(action) => {
             setAsked("");
             if (action) sendCommand(action, place);
@@ -136,13 +125,13 @@ interface ConfirmationProps {
 
 function Buttons({ action, off, end }: ConfirmationProps) {
   return (
-    <div class="controls choices">
-      <button type="button" autofocus={!!action.dryRun && !action.field} onClick={() => end()}>
+    <div class="controls">
+      <button type="button" autofocus={!!action.dryRun} onClick={() => end()}>
         Cancel
       </button>
       <button
         type="button"
-        class={isDestructive(action.command) ? "danger" : "primary"}
+        class="danger"
         aria-disabled={!!off}
         title={off}
         onClick={(event) => !off && isDeliberate(event) && end(action)}
@@ -181,17 +170,13 @@ function InPlace(props: ConfirmationProps) {
   );
 }
 
-export function ActionDialog({ action, off, end }: ConfirmationProps) {
+function InDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
-  const { field, option } = action;
-  const [entered, setMore] = useState<Params>({});
-  const [hasOption, setOption] = useState(false);
-  const more = { ...entered, ...(hasOption && option?.params) };
-  const isMissing = !!field && !more[field.param];
+  const [more, setMore] = useState({});
   const [command = "plan_", params] = action.dryRun ?? [];
   const { conflicts, intents, master, rules } = clusterSummary.value;
   const version = JSON.stringify([conflicts, intents, master, rules]);
-  const steps = useQuery(command, params && !isMissing ? { ...params, ...more } : null, {
+  const steps = useQuery(command, params ? { ...params, ...more } : null, {
     everyMs: 5000,
     version,
   });
@@ -201,7 +186,6 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const whyNot =
     off ||
     (hasGrown && "a new conflict has appeared; cancel and review the list again") ||
-    (isMissing && `${field.options ? "choose" : "enter"} the ${field.label.toLowerCase()} first`) ||
     (params && !steps.value && !steps.problem && "the preview is still loading") ||
     (typed.trim() === (action.phrase ?? "") ? "" : `type ${action.phrase} first`);
   return (
@@ -220,37 +204,9 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
           />
         </label>
       )}
-      {field?.options ? (
-        <div class="roomy">
-          <Choice
-            label={field.label}
-            value={`${more[field.param] ?? ""}`}
-            options={[["", "choose…"], ...field.options()]}
-            choose={(value) => setMore({ [field.param]: value })}
-          />
-        </div>
-      ) : (
-        field && (
-          <label>
-            <span>{field.label}</span>
-            <input
-              autocomplete="off"
-              autocapitalize="off"
-              spellcheck={false}
-              onInput={(event) => setMore({ [field.param]: event.currentTarget.value })}
-            />
-          </label>
-        )
-      )}
-      {option && (
-        <label class="option">
-          <input type="checkbox" onChange={(event) => setOption(event.currentTarget.checked)} />
-          {option.label}
-        </label>
-      )}
       {params && (
         <div class="scroll preview" tabIndex={0}>
-          {!isMissing && <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>}
+          <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>
         </div>
       )}
       {action.phrase && (

@@ -1,6 +1,5 @@
-// The commands sent from this tab. Each shows its progress and outcome. A success fades; others stay.
+// The commands sent from this tab. Each shows its progress and outcome until the user closes it.
 import { effect, type Signal, signal } from "@preact/signals";
-import { X } from "lucide-preact";
 import { type ApiError, CONNECTION_LOST } from "../api/session";
 import { perform } from "../api/socket";
 import type { Outcome, Plan } from "../api/types";
@@ -10,7 +9,7 @@ import { clusterState, clusterSummary, isJoined } from "../state/cluster";
 import { pieces, type Tone } from "../state/format";
 import type { Action } from "./catalogue";
 
-export type Result = [tone: Tone, word: string, detail: string];
+type Result = [tone: Tone, word: string, detail: string];
 
 interface SentCommand {
   key: number;
@@ -30,7 +29,7 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
   const streamBefore = clusterSummary.value.stream;
   const result = signal<Result>(["busy", "in progress", ""]);
   sentCommands.value = [{ key: ++lastKey, action, place, result }, ...sentCommands.value];
-  result.value = await resultOf(action);
+  result.value = await perform<Outcome>(action.command, action.params).then(answered, refused);
   const [, word, detail] = result.value;
   if (word !== "accepted") return;
   // This command returns as soon as it starts, so watch the cluster state for its completion.
@@ -41,10 +40,6 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
     queueMicrotask(() => stop());
   });
 }
-
-/** Sends a command, and describes its outcome. */
-export const resultOf = ({ command, params }: Action): Promise<Result> =>
-  perform<Outcome>(command, params).then(answered, refused);
 
 function endOf({ command }: Action, streamBefore: string): string | false {
   const { conflicts, plans, stream } = clusterSummary.value;
@@ -88,15 +83,12 @@ function CommandCard({ sent }: { sent: SentCommand }) {
   const plan =
     (tone === "busy" || word === "accepted") &&
     clusterSummary.value.plans.find((each) => isPlanOf(sent.action, each));
-  const remove = () => {
-    sentCommands.value = sentCommands.value.filter((each) => each !== sent);
-  };
   const close = (event: Event) => {
     (event.target as Element).closest<HTMLElement>("aside, main")?.focus();
-    remove();
+    sentCommands.value = sentCommands.value.filter((each) => each !== sent);
   };
   return (
-    <li class={`order edge-${tone}${word === "done" ? " fades" : ""}`} onAnimationEnd={remove}>
+    <li class="order">
       <div class="scroll" tabIndex={0}>
         <p role="status">
           <b>{sent.action.title}</b> <State name={word} tone={tone} />
@@ -105,11 +97,11 @@ function CommandCard({ sent }: { sent: SentCommand }) {
       </div>
       <button
         type="button"
-        class="small plain"
+        class="small"
         aria-label={`Close: ${sent.action.title}`}
         onClick={close}
       >
-        <X />
+        Close
       </button>
     </li>
   );

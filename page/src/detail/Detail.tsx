@@ -5,6 +5,7 @@ import { clusterActions } from "../actions/catalogue";
 import { Pairs, State } from "../components/text";
 import { applications, clusterState, clusterSummary, hosts, processes } from "../state/cluster";
 import { formatList, formatNumber } from "../state/format";
+import { ApplicationDetail } from "./ApplicationDetail";
 import { HostDetail } from "./HostDetail";
 import { Panel, Sheet } from "./Panel";
 import { ProcessDetail } from "./ProcessDetail";
@@ -41,6 +42,7 @@ function ClusterDetail() {
 
 const DETAILS = new Map([
   ["host", HostDetail],
+  ["application", ApplicationDetail],
   ["process", ProcessDetail],
 ]);
 
