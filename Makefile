@@ -23,7 +23,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package fuzz-java fuzz-cpp clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -97,7 +97,7 @@ test-supervisor-4.2: $(VENV_4_2)/.ready setup-net  ## run the tests with real su
 	  --logs build/test-logs/supervisor-4.2 --part python --part extended --part netns \
 	  $(or $(ARGS),tests/plugin tests/live tests/web tests/cli tests/docs)
 
-test-package: $(DEV) setup-net setup-package deb  ## test the Debian package and the tutorial on private Debian hosts (needs root)
+test-package: $(DEV) setup-net setup-package dist  ## test the release files and the tutorial on private Debian hosts (needs root)
 	SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP tests/package $(ARGS)
 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
@@ -129,11 +129,12 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) net
 	@sh $(SETUP) notify
 	@sh $(SETUP) page
+	@sh $(SETUP) firefox
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page tests/sim/test_topology_moves.py \
 		tests/bench tests/contract/test_flood_limit.py tests/contract/test_nats_tls.py \
-		tests/core/test_dry_run.py tests/core/test_flat_cost.py \
+		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py \
 		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
 
 scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones
@@ -160,14 +161,10 @@ fuzz-java:  ## fuzz the Java client's decoders (ten minutes per dialect)
 	JAZZER_FUZZ=1 $(MVN) test -Dtest='DecoderFuzzTest#dialect1'
 	JAZZER_FUZZ=1 $(MVN) test -Dtest='DecoderFuzzTest#dialect2'
 
-dist: $(DEV)  ## build the release files in dist/: the wheel, its SBOM and the jars
+dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 17 and Maven)
 	@sh $(SETUP) java
-	rm -rf dist
-	$(BIN)/python -m pip wheel --quiet --no-deps --wheel-dir dist .
-	$(BIN)/python tools/sbom.py dist/supvisors.cdx.json
-	$(MVN) verify
-	cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS)
-	cp clients/java/target/supvisors-client-*.jar dist/
+	@sh tools/build_dist.sh $(abspath $(BIN))/python $(DEBIAN_PYTHON)
+	@cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS) || { rm -r $(CURDIR)/dist; exit 1; }
 
 deb:  ## build the Debian package in dist/ (needs Debian and python3-venv, but not root)
 	@$(DEBIAN_PYTHON) -I tools/build_deb.py
@@ -215,12 +212,6 @@ fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/python tools/option_reference.py
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
-
-changelog-draft: $(DEV)  ## preview the changelog entries in changelog.d/
-	$(BIN)/towncrier build --draft
-
-changelog: $(DEV)  ## move the entries in changelog.d/ to CHANGELOG.md for a release
-	$(BIN)/towncrier build --yes
 
 clean:  ## remove all generated files, including .venv
 	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist page/node_modules

@@ -53,6 +53,7 @@ nav:
       - docs/commands.md
       - docs/options.md
       - docs/rules.md
+      - docs/health-status.md
       - docs/event-port.md
       - wire/README.md
       - docs/python-client.md
@@ -63,6 +64,8 @@ nav:
       - docs/glossary.md
       - docs/guarantees.md
       - docs/known-issues.md
+      - docs/compatibility.md
+      - CHANGELOG.md
   - Explanation:
       - docs/concepts.md
       - docs/applications.md
@@ -82,4 +85,4 @@ nav:
       - docs/internals/supervisor.md
       - docs/internals/http-server.md
       - docs/internals/web-ui.md
-      - changelog.d/README.md
+      - docs/internals/releasing.md

@@ -12,6 +12,7 @@
     make bench ARGS=publishing      the publisher alone, with journal and keys, five minutes
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
     make bench ARGS=page            the web UI in Chromium, four minutes; its heap: page-hour
+    make bench ARGS=page-logs       the log viewer at 5,000 lines per second, 90 seconds
     make bench ARGS=joining         clients that join a cluster of 10,000 processes, a minute
     make bench ARGS=door            the HTTP server: cost, latency and attacks, seven minutes
     make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux
@@ -87,6 +88,7 @@ def main(argv: list[str] | None = None) -> int:
             "idle": lambda: idle.report(directory, seconds=60 // divisor),
             "publishing": lambda: publishing.report(score, ROUNDS, messages=100_000 // divisor),
             "page": lambda: page.report(score, seconds=30 // divisor),
+            "page-logs": lambda: page.report_logs(score, seconds=20 // divisor),
             "page-hour": lambda: page.report_heap(score, minutes=60 // divisor),
             "joining": lambda: joining.report(joins=100 // divisor),
             "moving": lambda: moving.report(directory, rounds=1 if arguments.quick else ROUNDS),

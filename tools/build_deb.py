@@ -4,6 +4,9 @@ The package contains a virtual environment in /usr/lib/supvisors, with the libra
 requirements.lock. Symbolic links connect it to the system's Python in both directions: supervisord
 sees only the package `supvisors`, and the environment sees only Debian's Supervisor. Unlike a
 `.pth` file, a link also takes effect in a supervisord that is already running.
+
+An optional argument names the wheel to install instead of the checkout. The package is reproducible
+if SOURCE_DATE_EPOCH is set.
 """
 
 from __future__ import annotations
@@ -67,17 +70,25 @@ def _link(path: Path, target: Path) -> None:
     (TREE / path).symlink_to(os.path.relpath(target, path.parent))
 
 
-def install_environment() -> None:
-    """Create the private environment, for now with the Supervisor from requirements.lock."""
+def install_environment(source: str) -> None:
+    """Create the private environment, for now with the Supervisor from requirements.lock.
+
+    Args:
+        source: the path of the Supvisors wheel, or of the directory to build it from.
+    """
     pip = BUILD / "pip" / "bin" / "pip"
     if subprocess.call([sys.executable, "-m", "venv", pip.parents[1]], stdout=subprocess.DEVNULL):
         sys.exit("make deb: Python's venv module is missing. Run 'apt install python3-venv'.")
     options = ("--quiet", "--disable-pip-version-check", "--no-deps", "--no-compile")
-    for arguments in ("--require-hashes", "--requirement", "requirements.lock"), (".",):
+    for arguments in ("--require-hashes", "--requirement", "requirements.lock"), (source,):
         _run(pip, "install", *options, "--target", TREE / LIBRARIES, *arguments)
         shutil.rmtree(TREE / LIBRARIES / "bin")
-    for record in (TREE / LIBRARIES).glob("*.dist-info/direct_url.json"):  # it has the build path
-        record.unlink()
+    # The scripts in bin/ and direct_url.json contain the build path, and RECORD has their hashes.
+    for record in (TREE / LIBRARIES).glob("*.dist-info/RECORD"):
+        record.with_name("direct_url.json").unlink(missing_ok=True)
+        rows = record.read_text().splitlines(keepends=True)
+        kept = (row for row in rows if (TREE / LIBRARIES / row.partition(",")[0]).exists())
+        record.write_text("".join(kept))
     _write(PREFIX / "pyvenv.cfg", "home = /usr/bin\ninclude-system-site-packages = false\n")
     _link(PREFIX / "bin/python", Path(f"usr/bin/python{PYTHON}"))
 
@@ -150,8 +161,12 @@ def add_documents(version: str) -> None:
 
 def compile_bytecode() -> None:
     """Include bytecode, which users other than root could not write at run time."""
-    options = ("-q", "-j", "0", "-s", TREE, "-p", "/")
-    _run(sys.executable, "-m", "compileall", *options, TREE / LIBRARIES)
+    # Bytecode records the time of its source file. Checking a hash instead would slow each import.
+    for source in (TREE / LIBRARIES).rglob("*.py"):
+        os.utime(source, (BUILD_TIME_S, BUILD_TIME_S))
+    # Use one process, because the bytes depend on the files that a process has compiled before.
+    options = ("-q", "--invalidation-mode=timestamp", "-s", TREE, "-p", "/")
+    _run(sys.executable, "-m", "compileall", *options, TREE / LIBRARIES, PYTHONHASHSEED="0")
 
 
 def add_control_files(version: str, architecture: str) -> None:
@@ -184,7 +199,7 @@ def add_control_files(version: str, architecture: str) -> None:
 def main() -> None:
     """Build the package and print its path."""
     shutil.rmtree(TREE, ignore_errors=True)
-    install_environment()
+    install_environment(sys.argv[1] if sys.argv[1:] else ".")
     (ours,) = importlib.metadata.distributions(name="supvisors-ng", path=[str(TREE / LIBRARIES)])
     version = re.sub(r"\.?(a|b|rc|dev)(?=\d)", r"~\1", ours.version)  # ~ sorts before the release
     architecture = _run("dpkg", "--print-architecture").strip()

@@ -17,11 +17,11 @@ from mkdocs.structure.files import File, Files
 PATTERNS: Final = (
     "README.md",
     "ARCHITECTURE.md",
+    "CHANGELOG.md",
     "CONTRIBUTING.md",
     "SECURITY.md",
     "LICENSE",
     "bench/README.md",
-    "changelog.d/README.md",
     "docs/**/*",
     "examples/**/*",
     "packaging/systemd/*",

@@ -12,7 +12,8 @@ SUMMARIES = {
         "\n"
         "The keys `supvisors`, `addresses`, `applications`, `processes` and `health` hold the\n"
         "statuses. `master` is the name of the master, or empty if there is none. `warnings` is a\n"
-        "list of warning messages."
+        "list of warning messages, and `problems` groups them by cause. `cluster_health` and\n"
+        "`application_health` say Healthy, Progressing, Degraded or Down."
     ),
     "get_supvisors_state": (
         "Return the state of the cluster, with the same keys as a `supvisors` event."
@@ -151,6 +152,7 @@ RESULTS = {
     "get_plans": "The plans.",
     "get_warnings": "The warning messages.",
     "get_board": "Master, plans, intents, conflicts and warnings.",
+    "get_availability": "The durations, in total and for each period of 30 minutes.",
     "get_history": "The history entries, oldest first.",
     "invite": "The invitation. Keep it secret.",
     "reload_rules": "The outcome, with one line for each host.",
@@ -176,6 +178,7 @@ RESULTS = {
     "get_process_rules": "The rules.",
     "get_process_facts": "One struct per process and host. Missing values are empty strings.",
     "why": "Its rules, the hosts that cannot run it, and recent state changes.",
+    "why_application": "One struct per process.",
     "start_any_process": "The namespec of the process that was started.",
     "tail_process": "The text.",
     "read_output": "The text, and the `offset` and `file` for the next call.",

@@ -6,6 +6,7 @@
 #   setup.sh cpp   g++, clang, CMake, valgrind and the libraries of the C++ client
 #   setup.sh java  JDK 17 and Maven
 #   setup.sh page  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
+#   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
 #   setup.sh net   ip, for network namespaces
 #   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy and the OpenAPI tools
 #   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
@@ -220,6 +221,7 @@ page)
         debian chromium-headless-shell fonts-dejavu-core || ensure chromium chromium
     install_page_tools || say "Node.js 20.19 or newer is missing, so the web UI cannot be built"
     ;;
+firefox) ensure firefox-esr firefox-esr ;;
 net) ensure ip iproute2 ;;
 http)
     ensure curl curl
@@ -246,5 +248,5 @@ redis)
     ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | firefox | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

@@ -67,6 +67,8 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
+      # `make dist` reads the date of the last commit, and the checkout belongs to another user.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make test-package
 
   part:

@@ -4,7 +4,7 @@
 #   cmake --install build/cpp --prefix /usr/local
 
 cmake_minimum_required(VERSION 3.16)
-project(supvisors VERSION 0.1.0 LANGUAGES CXX)
+project(supvisors VERSION 1.0.0 LANGUAGES CXX)
 
 option(SUPVISORS_EXAMPLES "Build the examples" ON)
 option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)
@@ -57,7 +57,7 @@ include(GNUInstallDirs)
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/supvisors)
 configure_package_config_file(cmake/supvisorsConfig.cmake.in supvisorsConfig.cmake
                               INSTALL_DESTINATION ${package_dir})
-write_basic_package_version_file(supvisorsConfigVersion.cmake COMPATIBILITY SameMinorVersion
+write_basic_package_version_file(supvisorsConfigVersion.cmake COMPATIBILITY SameMajorVersion
                                  ARCH_INDEPENDENT)
 install(DIRECTORY include/supvisors DESTINATION include)
 install(TARGETS supvisors_event EXPORT supvisors)

@@ -5,7 +5,7 @@
   <groupId>org.supvisors</groupId>
   <artifactId>supvisors-client</artifactId>
   <!-- The version of the Python package: tests/clients/test_java.py compares them. -->
-  <version>0.1.0</version>
+  <version>1.0.0</version>
   <name>Supvisors event client</name>
   <description>Receives the events that Supvisors publishes.</description>
 
@@ -18,7 +18,7 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <!-- The archives of one commit are the same bytes wherever they are built. -->
+    <!-- The date of the files in the jars. `make dist` replaces it with that of the last commit. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
 
     <jeromq.version>0.6.0</jeromq.version>

@@ -1,7 +1,21 @@
-// The header of every view: the cluster state, the host that supplies the data, and its age.
+// The header of every view: the health of the cluster, the host that supplies the data, and its age.
+import { computed } from "@preact/signals";
+import {
+  Boxes,
+  CircleX,
+  Cpu,
+  History,
+  Info,
+  LayoutDashboard,
+  Network,
+  Server,
+  Settings,
+  Star,
+} from "lucide-preact";
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { caller, connect, isTokenLost, retry, tickMs } from "./api/socket";
+import { HealthBadge } from "./components/HealthBadge";
 import { Clock, State } from "./components/text";
 import {
   clusterState,
@@ -17,8 +31,9 @@ import {
   streamProblem,
 } from "./state/cluster";
 import { formatDuration, pluralize, type Tone } from "./state/format";
-import { linkTo, linkToDetail, VIEWS, type View, view } from "./state/route";
-import { hostsDown, problems } from "./state/summary";
+import { linkTo, linkToDetail, TABS, VIEWS, view } from "./state/route";
+import { hostsDown } from "./state/summary";
+import "./Header.css";
 
 const ANNOUNCE_PERIOD_MS = 5000;
 
@@ -32,12 +47,27 @@ const FRESHNESS = {
   locked: ["signed out", "rest"],
 } as const;
 
+const TAB_ICONS = {
+  overview: LayoutDashboard,
+  hosts: Server,
+  applications: Boxes,
+  processes: Cpu,
+  timeline: History,
+};
+
+// The summary changes often, and most changes do not concern the header.
+const clusterHealth = computed(() => clusterSummary.value.cluster_health);
+const problemCount = computed(() => clusterSummary.value.problems.length);
+const worstProblem = computed(() => clusterSummary.value.problems[0]?.title);
+
 const problemsText = () =>
-  problems.value.size ? pluralize(problems.value.size, "problem") : "No problems";
+  problemCount.value ? pluralize(problemCount.value, "problem") : "No problems";
 
 /** Returns a short cluster status, for the tab title and for screen readers. */
 export const headline = () =>
-  freshness.value === "live" ? problemsText() : `Not live: ${FRESHNESS[freshness.value][0]}`;
+  freshness.value === "live"
+    ? `${clusterHealth.value}: ${problemsText().toLowerCase()}`
+    : `Not live: ${FRESHNESS[freshness.value][0]}`;
 
 function ageText(): string {
   const ageMs = tickMs.value - freshMs.value;
@@ -64,7 +94,15 @@ function ClusterLine() {
             name={clusterState.value}
             tone={freshness.value === "live" ? undefined : "unknown"}
           />
-          <span>{master.value ? `★ ${master.value}` : <State name="no master" tone="bad" />}</span>
+          <span>
+            {master.value ? (
+              <>
+                <Star /> master {master.value}
+              </>
+            ) : (
+              <State name="no master" tone="bad" />
+            )}
+          </span>
           <span>
             {count - hostsDown.value.length}/{count} hosts
           </span>
@@ -80,8 +118,16 @@ const button = (label: string, press: () => void) => (
   </button>
 );
 
-/** Returns the tone, text and optional button of the most urgent message. */
-function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
+const problemTone = () => (clusterHealth.value === "Down" ? "bad" : "busy");
+
+type Message = [tone: Tone, text: ComponentChildren, button?: ComponentChildren, fades?: boolean];
+
+const closeNotice = () => {
+  notice.value = null;
+};
+
+/** Returns the most urgent message about the web UI or its connection, if there is one. */
+function urgentMessage(): Message | undefined {
   const old = seenBy.value && "Showing the last known state.";
   switch (freshness.value) {
     case "cut": {
@@ -107,8 +153,8 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
     case "connecting":
       return ["busy", "Connecting…"];
   }
-  const tone = problems.value.size ? "bad" : "busy";
-  const wrong = problems.value.size > 0 && <b>{problemsText()}. </b>;
+  const tone = problemCount.value ? problemTone() : "busy";
+  const wrong = problemCount.value > 0 && <b>{problemsText()}. </b>;
   if (isTokenLost.value)
     return [
       tone,
@@ -128,23 +174,25 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
     ];
   if (notice.value)
     return [
-      tone,
+      notice.value.isSuccess && !wrong ? "good" : tone,
       <>
         {wrong}
         <Clock dateMs={notice.value.atMs} /> {notice.value.text}
       </>,
-      button("OK", () => {
-        notice.value = null;
-      }),
+      button("OK", closeNotice),
+      notice.value.isSuccess,
     ];
+}
+
+/** Returns the message that is shown when there is no urgent one. */
+function routineMessage(): Message {
   if (freshness.value === "locked") return ["rest", "Sign in to see the cluster."];
-  if (!wrong) return ["good", `${problemsText()}.`];
-  if (view.value === "overview") return ["bad", wrong];
+  if (!problemCount.value || view.value === "overview") return ["rest", `${problemsText()}.`];
   return [
-    "bad",
+    problemTone(),
     <>
-      {wrong}
-      {problems.value.values().next().value}
+      <b>{problemsText()}. </b>
+      {worstProblem.value}
     </>,
     <a class="button small" href={linkTo("overview")}>
       Show
@@ -152,11 +200,17 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
   ];
 }
 
-/** The status banner. Its height is fixed, so that messages do not shift the layout. */
+/** The status banner. It has a place of its own, so that messages do not shift the layout. */
 function Banner() {
-  const [tone, text, action] = bannerOf();
+  const urgent = urgentMessage();
+  const [tone, text, action, fades] = urgent ?? routineMessage();
+  const Icon = tone === "bad" ? CircleX : Info;
   return (
-    <div class={`banner line edge-${tone}`}>
+    <div
+      class={`banner edge-${tone}${urgent ? "" : " routine"}${fades ? " fades" : ""}`}
+      onAnimationEnd={closeNotice}
+    >
+      {tone !== "rest" && <Icon />}
       <p>{text}</p>
       {action}
     </div>
@@ -186,24 +240,18 @@ function Announcer() {
 }
 
 function Views() {
-  const counts: Partial<Record<View, number>> = {
-    plans: clusterSummary.value.plans.length,
-    conflicts: clusterSummary.value.conflicts.length,
-  };
-  const nav = useRef<HTMLElement>(null);
-  useEffect(() => {
-    // On a phone the row scrolls sideways, so bring the current view into sight.
-    const current = nav.current?.querySelector<HTMLElement>("[aria-current=page]");
-    if (current) nav.current?.scrollTo(current.offsetLeft - innerWidth / 3, 0);
-  }, [view.value]);
+  const current = view.value === "application" ? "applications" : view.value;
   return (
-    <nav aria-label="Views" ref={nav}>
-      {(Object.keys(VIEWS) as View[]).map((name) => (
-        <a key={name} href={linkTo(name)} aria-current={name === view.value && "page"}>
-          {VIEWS[name][0]}
-          {counts[name] ? <sup> {counts[name]}</sup> : ""}
-        </a>
-      ))}
+    <nav aria-label="Views">
+      {TABS.map((name) => {
+        const Icon = TAB_ICONS[name];
+        return (
+          <a key={name} href={linkTo(name)} aria-current={name === current && "page"}>
+            <Icon />
+            {VIEWS[name][0]}
+          </a>
+        );
+      })}
     </nav>
   );
 }
@@ -213,21 +261,33 @@ export function Header() {
   return (
     <header>
       <div class="top">
-        <b class="brand wide">Supvisors</b>
-        <ClusterLine />
-        <p class="eyes">
-          <Freshness />
-          {seenBy.value && <span>data from {seenBy.value}</span>}
-        </p>
-        <a class="button small wide" href={linkTo("settings")}>
-          {me ? `${me.name}: ${me.role}` : "Sign in"}
+        <b class="brand logo">
+          <span>Supvisors</span>
+        </b>
+        <div class={`vitals${freshness.value === "live" ? "" : " outdated"}`}>
+          {seenBy.value && (
+            <a href={linkTo("overview")}>
+              <HealthBadge status={clusterHealth.value} />
+            </a>
+          )}
+          <ClusterLine />
+          <p class="eyes">
+            <Freshness />
+            {seenBy.value && <span>data from {seenBy.value}</span>}
+          </p>
+        </div>
+        <a class="button plain" href={linkToDetail("site")}>
+          <Network />
+          <span>Cluster</span>
         </a>
-        <a class="button small" href={linkToDetail("site")}>
-          Cluster
+        <a class="button plain" href={linkTo("settings")} title="Settings">
+          <Settings />
+          <span class="unseen">Settings, </span>
+          <span class="who">{me ? `${me.name}: ${me.role}` : "Sign in"}</span>
         </a>
       </div>
-      <Banner />
       <Views />
+      <Banner />
       <Announcer />
     </header>
   );

@@ -4,7 +4,17 @@ import { pressedByKey } from "./actions/ActionBar";
 import { Dialog } from "./components/Dialog";
 import { toggleProblemsOnly } from "./components/FilterBar";
 import { Pairs } from "./components/text";
-import { go, linkTo, linkToDetail, query, singleKeys, VIEWS, type View } from "./state/route";
+import {
+  go,
+  linkTo,
+  linkToDetail,
+  query,
+  singleKeys,
+  VIEWS,
+  type View,
+  view,
+  viewPlace,
+} from "./state/route";
 
 export const isKeyListOpen = signal(false);
 
@@ -28,7 +38,8 @@ function withFilter(action: () => void): void {
 
 /** Handles a single-key shortcut, and returns whether the key is bound. */
 function pressSingle(key: string, target: HTMLElement): boolean {
-  const chosen = target.dataset.cursor ?? query.value.show;
+  const chosen =
+    target.dataset.cursor ?? query.value.show ?? (view.value === "application" && viewPlace.value);
   const [action, tab] = [ACTIONS[key], TABS[key]];
   if (isAfterG) {
     isAfterG = key === "g";
@@ -60,7 +71,7 @@ export function onKeyDown(event: KeyboardEvent): void {
     first("dialog")
   )
     return;
-  if (target.matches("input, select")) {
+  if (target.matches("input:not([type=checkbox]), select")) {
     if (key === "Escape") target.closest<HTMLElement>("aside, main")?.focus();
     else if (target.id === "find" && (key === "Enter" || key === "ArrowDown")) enterGrid("Home");
     else return;
@@ -77,22 +88,25 @@ export function KeyList() {
     <Dialog title="Keyboard shortcuts" close={close}>
       <Pairs
         of={{
-          "g, then": Object.values(VIEWS).map(([title, key]) => (
-            <span class="key" key={key}>
-              <kbd>{key}</kbd> {title}
-            </span>
-          )),
+          "g, then": Object.values(VIEWS)
+            .filter(([, key]) => key)
+            .map(([title, key]) => (
+              <span class="key" key={key}>
+                <kbd>{key}</kbd> {title}
+              </span>
+            )),
           "/": "search; Enter selects the first row",
           e: "show only problems",
           "j k ↓ ↑": "next and previous row; also Page Up, Page Down, Home, End",
           Enter: "show the details of the selected row",
+          Space: "select the row for a bulk action; with Shift, a range of rows",
           Esc: "cancel, or close the details",
           "l w": "follow the log of a process; explain its state",
           "s x r": "start, stop, restart; each asks for confirmation",
           "?": "show this list",
         }}
       />
-      <div class="controls">
+      <div class="controls choices">
         <button type="button" onClick={close}>
           Close
         </button>

@@ -1,25 +1,23 @@
 // The entry point of the web UI.
-import { effect } from "@preact/signals";
+import "./style.css"; // first, so that the styles of components override it
+import { computed, effect } from "@preact/signals";
 import { type ComponentChildren, type FunctionComponent, options, render } from "preact";
 import { useErrorBoundary } from "preact/hooks";
 import { SentCommands } from "./actions/commands";
 import { keepConnected } from "./api/socket";
+import { onDemand } from "./components/onDemand";
 import { Detail } from "./detail/Detail";
 import { Header, headline } from "./Header";
 import { KeyList, onKeyDown } from "./keys";
-import { freshness, mirrorCluster, seenBy } from "./state/cluster";
+import { freshness, mirrorCluster, processes, seenBy } from "./state/cluster";
 import { printable } from "./state/format";
-import { look, query, readAddress, VIEWS, type View, view } from "./state/route";
+import { look, query, readAddress, VIEWS, type View, view, viewPlace } from "./state/route";
 import { Applications } from "./views/Applications";
-import { Conflicts } from "./views/Conflicts";
 import { Hosts } from "./views/Hosts";
 import { Overview } from "./views/Overview";
-import { Plans } from "./views/Plans";
 import { Processes } from "./views/Processes";
 import { Settings } from "./views/Settings";
 import { Timeline } from "./views/Timeline";
-import { WhatIf } from "./views/WhatIf";
-import "./style.css";
 
 const BODIES: Record<View, FunctionComponent> = {
   overview: Overview,
@@ -27,11 +25,19 @@ const BODIES: Record<View, FunctionComponent> = {
   applications: Applications,
   processes: Processes,
   timeline: Timeline,
-  plans: Plans,
-  conflicts: Conflicts,
-  "what-if": WhatIf,
   settings: Settings,
+  logs: onDemand(async () => (await import("./views/Logs")).Logs),
+  application: onDemand(async () => (await import("./views/Application")).Application),
+  api: onDemand(async () => (await import("./views/ApiReference")).ApiReference),
 };
+
+/** These views show no cluster state, so they work without a connection and without signing in. */
+const STANDALONE: View[] = ["settings", "api"];
+
+/** The program whose log holds the narration of `supvisors demo`. Other clusters do not have it. */
+const NARRATOR = "supvisors_demo:narrator";
+const hasNarrator = computed(() => !!processes.get(NARRATOR));
+const Narration = onDemand(async () => (await import("./components/Narration")).Narration);
 
 /** An error boundary. Without it, an internal error would leave stale rows that look live. */
 function Guard({ children }: { children: ComponentChildren }) {
@@ -47,23 +53,24 @@ function Guard({ children }: { children: ComponentChildren }) {
 }
 
 function Page() {
-  const name = freshness.value === "locked" ? "settings" : view.value;
+  const name = freshness.value === "locked" && view.value !== "api" ? "settings" : view.value;
+  const isStandalone = STANDALONE.includes(name);
   const Body = BODIES[name];
-  const show =
-    seenBy.value && query.value.show?.match(/^(site$|(host|application|process):.+)/s)?.[0];
-  const isStale = freshness.value !== "live" && (name !== "settings" || show);
+  const show = seenBy.value && query.value.show?.match(/^(site$|(host|process):.+)/s)?.[0];
+  const isStale = freshness.value !== "live" && (!isStandalone || show);
   return (
     <>
       <Header />
       <div class={`body${isStale ? " stale" : ""}${show ? " split" : ""}`}>
         <main tabIndex={-1}>
           <h1 class="unseen">{VIEWS[name][0]}</h1>
-          {(seenBy.value || name === "settings") && <Body />}
+          {(seenBy.value || isStandalone) && <Body />}
         </main>
         {show && <Detail show={show} />}
       </div>
       <footer>
-        <SentCommands at={(place) => place !== show && place !== name} />
+        <SentCommands at={(place) => place !== show && place !== viewPlace.value} />
+        {hasNarrator.value && <Narration namespec={NARRATOR} />}
       </footer>
       <KeyList />
     </>

@@ -47,6 +47,15 @@ class ApplicationState(IntEnum):
     STOPPING = 3
 
 
+class HealthLevel(StrEnum):
+    """The health status of the cluster or of an application, from the best to the worst."""
+
+    HEALTHY = "Healthy"
+    PROGRESSING = "Progressing"
+    DEGRADED = "Degraded"
+    DOWN = "Down"
+
+
 class ProcessState(IntEnum):
     """State of one process: Supervisor's own names and codes."""
 

@@ -44,6 +44,25 @@ def test_pause_and_unmet_requires_reset_the_failure_count() -> None:
     assert fail(counts, 22, 20) is CheckOutcome.FAILED
 
 
+def test_restart_needs_failures_since_the_last_pause_or_unmet_requires() -> None:
+    for resumed_s, is_unmet in ((20, False), (0, True)):
+        counts = FailureCounts({"liveness": 1})
+        assert not counts.has_failed(resumed_s=0, has_unmet_requires=False)
+        fail(counts)
+        assert counts.has_failed(resumed_s=0, has_unmet_requires=False)
+        assert not counts.has_failed(resumed_s=resumed_s, has_unmet_requires=is_unmet)
+        assert not counts.has_failed(resumed_s=resumed_s, has_unmet_requires=False)
+
+
+def test_element_that_cannot_be_checked_prevents_a_recovery_only_if_it_has_failed() -> None:
+    counts = FailureCounts({"liveness": 1, "memory_limit": 2})
+    fail(counts)
+    counts.skip("liveness")
+    counts.skip("memory_limit")
+    assert not counts.is_satisfied
+    assert counts.succeed("liveness") is CheckOutcome.RECOVERED
+
+
 def test_first_attempts_are_spread_over_the_period() -> None:
     seconds = [int(first_delay_s(f"shop:web_{number}", 10)) for number in range(500)]
     assert all(25 <= seconds.count(second) <= 75 for second in range(10))

@@ -48,7 +48,7 @@ def _core(internal: str) -> Allowed:
 #: The modules that all decision-making packages of the core may import.
 _CORE_BASE = (
     "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
-    "core.rejections core.records"
+    "core.rejections core.records core.findings"
 )
 
 #: One row per package, plus the layers inside `core`, and a stricter row for `agent.handlers`. The
@@ -77,9 +77,10 @@ ALLOWED = {
     "core.clock": _core(""),
     "core.plausibility": _core("core.records core.messages core.clock"),
     "core.rejections": _core("model"),
+    "core.findings": _core("model"),
     "core.outbox": _core("core.outputs"),
     "core.state": _core("formula model core.messages core.rulebook core.inputs core.clock"),
-    "core.view": _core("model core.messages core.reconciler core.state"),
+    "core.view": _core("model core.findings core.messages core.reconciler core.state"),
     "core.publication": _core(
         "model core.messages core.rulebook core.outputs core.outbox core.state"
     ),

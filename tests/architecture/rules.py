@@ -127,14 +127,3 @@ def dead_citations(module: str, source: str, page: str) -> list[str]:
         for number in re.findall(r"semantics, section (\d+)", source)
         if number not in sections
     ]
-
-
-def fragment_faults(name: str, text: str, kinds: Iterable[str]) -> list[str]:
-    """Return the errors in the name and the text of a changelog fragment."""
-    stem, _, kind = name.removesuffix(".md").rpartition(".")
-    faults = []
-    if not name.endswith(".md") or not re.fullmatch(r"\+[a-z0-9-]+", stem) or kind not in kinds:
-        faults.append(f"changelog.d/{name}: a name reads '+subject.KIND.md', KIND of {list(kinds)}")
-    if not text.strip():
-        faults.append(f"changelog.d/{name}: empty")
-    return faults

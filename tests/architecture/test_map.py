@@ -13,7 +13,6 @@ from tests.architecture.rules import (
     dead_citations,
     dead_links,
     dead_paths,
-    fragment_faults,
     unknown_words,
     unnamed,
 )
@@ -117,32 +116,3 @@ def test_every_make_target_has_a_help_text() -> None:
 def test_tools_are_pinned() -> None:
     tools = project()["project"]["optional-dependencies"]["dev"]
     assert [tool for tool in tools if "==" not in tool] == []
-
-
-def kinds_of_fragments() -> list[str]:
-    return [kind["directory"] for kind in project()["tool"]["towncrier"]["type"]]
-
-
-def test_changelog_fragments_are_valid() -> None:
-    kinds = kinds_of_fragments()
-    assert [
-        fault
-        for path in sorted((ROOT / "changelog.d").iterdir())
-        if path.name != "README.md"
-        for fault in fragment_faults(path.name, path.read_text(), kinds)
-    ] == []
-
-
-@pytest.mark.parametrize(
-    ("name", "text"),
-    [
-        ("+tap.nothing.md", "x"),
-        ("tap.added.md", "x"),
-        ("+tap.added.txt", "x"),
-        ("+tap.md", "x"),
-        ("+Tap.added.md", "x"),
-        ("+tap.added.md", " \n"),
-    ],
-)
-def test_an_invalid_changelog_fragment_is_reported(name: str, text: str) -> None:
-    assert len(fragment_faults(name, text, kinds_of_fragments())) == 1

@@ -30,6 +30,8 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
             continue
         earlier = cluster.earlier(slot)
         for other in earlier + _earlier_applications(cluster, slot, found):
+            if other not in earlier and _is_being_halted(cluster, causes, other, run.start_s):
+                continue
             why = _in_progress(cluster, other, found, run.start_s)
             if other in earlier and _is_missing(cluster, other, found, run.start_s):
                 why = why or "had not started"
@@ -37,6 +39,16 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
                 why = why or _TOO_LATE
             if why:
                 _report_order(cluster, run, other, why, report)
+
+
+def _is_being_halted(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+    """Return whether a failure has ended the start of a slot, and its stop is on the way."""
+    return any(
+        cause.kind is Kind.APPLICATION_STRATEGY and not cause.restarts and cause.at_s <= at_s
+        for run in slot.alive(at_s)
+        if run.stopping_s <= at_s + cluster.deadlines.message_s
+        for cause in causes.of_stop.get(run, ())
+    )
 
 
 def _report_order(cluster: Cluster, run: Run, earlier: Slot, why: str, report: Report) -> None:
@@ -136,6 +148,8 @@ def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) 
     runs = [run for run in slot.runs if run.start_s < before_s]
     if not runs or runs[-1].origin is not Origin.AGENT or _may_be_stopped(slot, found, at_s, at_s):
         return ""
+    if cluster.is_manual(slot, runs[-1]) and slot.duplicates(runs[-1]):
+        return ""
     run = runs[-1]
     if any(slot.ready_s(each) <= at_s and each.end_s >= run.start_s for each in slot.runs):
         return ""
@@ -154,6 +168,8 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
     since_s = min(cause.at_s for cause in found)
     if not is_blocking(slot) or _may_be_stopped(slot, found, since_s, at_s):
         return False
+    if _was_removed(cluster, slot, at_s):
+        return False
     is_restart = all(
         cause.restarts
         or (
@@ -170,6 +186,19 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
         if run.start_s >= since_s or (is_enough and not is_restart):
             return False
     return True
+
+
+def _was_removed(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    """Return whether a program has run, and none of its allowed hosts has it or is away with it."""
+    return (
+        slot.last_ended(at_s) is not None
+        and not any(cluster.timeline.has_fault(host, at_s, at_s) for host in slot.hosts)
+        and not any(
+            each.program == slot.program and each.start_s <= at_s < each.end_s
+            for each in cluster.history.installations
+            if each.host in slot.hosts
+        )
+    )
 
 
 def _check_ordered_failover(

@@ -99,6 +99,9 @@ STATUS: dict[str, Any] = {
         {"kind": "process", "name": "station:radio", "wanted": "stopped"},
     ],
     "warnings": ["gamma was never heard: look at its network", "no quorum"],
+    "cluster_health": "Down",
+    "application_health": {"station": "Down", "survey": "Healthy"},
+    "problems": [],
     "copies": {
         "station:camera": {
             "running": 1,
@@ -128,16 +131,16 @@ def changed(**values: Any) -> dict[str, Any]:
 
 def test_a_full_status_shows_all_tables_and_warnings() -> None:
     assert shown(STATUS) == [
-        "Supvisors  OPERATION  master alpha",
+        "Supvisors  Down  OPERATION  master alpha",
         "",
         "HOST   STATE    LOADING  LAST SEEN",
         "alpha  RUNNING     15 %  0.4 s ago  master, drained",
         "beta   SILENT       0 %  42 s ago   drained",
         "gamma  UNKNOWN      0 %  never",
         "",
-        "APPLICATION  STATE    FAILURES",
-        "station      RUNNING  major, minor",
-        "survey       STOPPED",
+        "APPLICATION  HEALTH   STATE    FAILURES",
+        "station      Down     RUNNING  major, minor",
+        "survey       Healthy  STOPPED",
         "",
         "PROCESS         STATE     COPIES  HOST   PID          UPTIME",
         "station:camera  RUNNING   1/1     alpha  812  1 day, 1:00:05  disabled",
@@ -205,7 +208,7 @@ def test_an_empty_status_shows_only_the_state_line() -> None:
         intents=[],
         warnings=[],
     )
-    assert shown(nothing) == ["Supvisors  INITIALIZATION  no master"]
+    assert shown(nothing) == ["Supvisors  Down  INITIALIZATION  no master"]
 
 
 @pytest.mark.parametrize(
@@ -228,7 +231,7 @@ def test_last_seen_shows_the_age_of_the_latest_tick(age_ms: int, expected_text: 
 def test_application_with_only_a_minor_failure_is_shown_as_minor() -> None:
     status = changed()
     status["applications"][0]["major_failure"] = False
-    assert shown(status)[8] == "station      RUNNING  minor"
+    assert shown(status)[8] == "station      Down     RUNNING  minor"
 
 
 def test_control_characters_and_markup_in_names_are_shown_literally() -> None:

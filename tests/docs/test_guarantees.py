@@ -1,18 +1,21 @@
-"""Every promise in `docs/guarantees.md` names checks, and each of those checks exists."""
+"""Every promise in `docs/guarantees.md` names checks, and the checks that pages cite exist."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
+import pytest
+
 TESTS = Path(__file__).parents[1]
 PAGE = (TESTS.parent / "docs" / "guarantees.md").read_text()
 
 
-def test_tests_named_on_the_guarantees_page_exist() -> None:
+@pytest.mark.parametrize("page", ["guarantees.md", "compatibility.md", "internals/releasing.md"])
+def test_tests_named_as_evidence_exist(page: str) -> None:
     sources = (path.read_text() for path in TESTS.rglob("test_*.py"))
     defined = {name for text in sources for name in re.findall(r"def (test_\w+)\(", text)}
-    named = set(re.findall(r"`(test_\w+)`", PAGE))
+    named = set(re.findall(r"`(test_\w+)`", (TESTS.parent / "docs" / page).read_text()))
     assert named
     assert named - defined == set()
 

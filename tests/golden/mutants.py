@@ -455,7 +455,10 @@ MUTANTS = (
         "",
     ),
     Mutant(
-        "status", "start_crashed_program", "run is None or not is_final(slot, run)", "run is None"
+        "status",
+        "start_crashed_program",
+        "run is None or not is_final(slot, run):\n        return None",
+        "run is None:\n        return None",
     ),
     Mutant(
         "status",
@@ -972,5 +975,30 @@ MUTANTS = (
     ),
     Mutant(
         "reconcile", "drain_cancels_pending_start", "host.drain is None or bool", "True or bool"
+    ),
+    Mutant("homes", "colocated_reserves_in_start_order", "_turn(slots[each])", "each"),
+    Mutant(
+        "homes", "colocated_leaves_room_for_requirement", "(may_add or slot.reserved_on)", "True"
+    ),
+    Mutant(
+        "homes", "colocated_reserves_behind_requirement", "and slot.run != before.run", "and False"
+    ),
+    Mutant(
+        "status",
+        "rolling_restart_survives_start",
+        "if run.stop_requested == desired.restart:",
+        "if False:",
+    ),
+    Mutant(
+        "status",
+        "rolling_restart_keeps_blocked_replica",
+        "if run is None or not is_final(slot, run):\n            return max",
+        "if run is None or not is_final(slot, run):\n            return desired.restart or max",
+    ),
+    Mutant(
+        "reconcile",
+        "readiness_late_stop_then_crash",
+        " is not None and not is_waiting",
+        " is not None",
     ),
 )

@@ -133,3 +133,18 @@ def test_since_excludes_earlier_entries() -> None:
     (entry,) = history.since(0)
     assert history.since(entry.t_ms) == [entry]
     assert history.since(entry.t_ms + 1) == []
+
+
+def test_lost_processes_do_not_evict_the_other_entries(tmp_path: Path) -> None:
+    harness = JournalHarness(tmp_path)
+    history = SystemHistory(harness.journal)
+    history.add(note("host lost", address="b", processes="many"))
+    for number in range(HISTORY_ENTRIES_MAX + 10):
+        history.add(note("process presumed ended", process=f"a:{number}", to="FATAL", why="lost"))
+    harness.close()
+    harness = JournalHarness(tmp_path)
+    for found in (history.since(0), SystemHistory(harness.journal).since(0)):
+        assert len(found) == HISTORY_ENTRIES_MAX + 1
+        assert found[0].kind == "loss"
+        assert found[1][1:] == ("process", "a:10", "FATAL", "lost", True)
+    harness.close()

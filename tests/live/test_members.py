@@ -142,6 +142,13 @@ def test_status_and_clients_of_a_member_show_the_whole_cluster(
     board = http.get("board").json
     assert (board["address"], board["master"]) == ("desk", shown["master"])
 
+    def health() -> set[tuple[str, str]]:
+        bodies = [http.get("board").json, *map(hosts.status, hosts.names)]
+        return {(each["cluster_health"], each["application_health"]["shop"]) for each in bodies}
+
+    wait_for(lambda: health() == {("Healthy", "Healthy")}, hosts.logs)
+    wait_for(lambda: http.metric("cluster_health", status="Healthy"), hosts.logs)
+
 
 def test_console_may_send_commands_but_a_plain_member_may_only_query(
     running: tuple[Cluster, Caller],
@@ -295,6 +302,8 @@ def check_last_known(hosts: Cluster, http: Caller, since: float) -> None:
         assert (db["statename"], db["addresses"]) == ("RUNNING", ["far"])
     assert http.get("applications/shop").json["statename"] == "RUNNING"
     series = (
+        b'supvisors_cluster_health{status="Down"} 1.0',
+        b'supvisors_application_health{application="shop",status="Degraded"} 1.0',
         b'supvisors_address_state{address="far",state="SILENT"} 1.0',
         b'supvisors_processes{application="shop",state="RUNNING"} 1.0',
     )

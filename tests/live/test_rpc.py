@@ -75,6 +75,9 @@ def test_status_queries_return_the_state_of_a_single_host(shared: LiveHost) -> N
     assert len(rpc.get_all_process_info()) == 3
     status = rpc.get_status()
     assert status.pop("warnings") == []
+    assert status.pop("problems") == []
+    assert status.pop("cluster_health") == "Healthy"
+    assert status.pop("application_health") == dict.fromkeys(names, "Healthy")
     assert status.pop("now_ms") > 1.6e12
     assert len(status.pop("copies")) == 3
     dated = ("remote_time", "local_time")

@@ -65,6 +65,9 @@ def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
         "rules",
         "notes",
         "warnings",
+        "cluster_health",
+        "application_health",
+        "problems",
         "copies",
         "now_ms",
     ]
@@ -88,7 +91,7 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
     address = next(line for line in lines if line.startswith("alpha "))
     assert address.startswith("alpha RUNNING 0 % ")
     assert address.endswith(" s ago master")
-    assert "camera RUNNING" in lines
+    assert "camera Healthy RUNNING" in lines
     assert lines[-1].startswith(f"camera:camera RUNNING 1 alpha {shared.info('camera')['pid']} 0:")
     for words in ("--all", "supvisors"):
         assert "supvisors:supvisors" in run("status", words, "-c", shared.conf).stdout
@@ -96,7 +99,7 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
 
 def test_status_without_a_config_option_finds_the_file_like_supervisorctl(shared: LiveHost) -> None:
     done = run("status", cwd=shared.directory)
-    assert done.stdout.startswith("Supvisors  OPERATION  master alpha\n"), done.stderr
+    assert done.stdout.startswith("Supvisors  Healthy  OPERATION  master alpha\n"), done.stderr
 
 
 @pytest.mark.parametrize(

@@ -12,12 +12,14 @@ from pathlib import Path
 
 import pytest
 
+from supvisors import __version__
 from tests.live.harness import wait_for
 from tests.live.netns import Net
 from tests.package.debian_root import ROOT, debian_root
 
 BOOT = Path(__file__).with_name("boot.sh")
 COMMAND_TIMEOUT_S = 600
+NEXT_VERSION = "99.0.0"
 #: The marks of every test that uses these hosts. The first one also waits for the Debian root.
 MARKS = [
     pytest.mark.long("test-package"),
@@ -28,10 +30,21 @@ MARKS = [
 
 
 def built_package() -> Path:
-    """Return the package that `make deb` has built."""
+    """Return the Debian package that `make dist` has built."""
     packages = list((ROOT / "dist").glob("supvisors-ng_*.deb"))
-    assert len(packages) == 1, "run 'make deb'"
+    assert len(packages) == 1, "run 'make dist'"
     return packages[0]
+
+
+def next_package(directory: Path) -> Path:
+    """Build a package in `directory` that differs from the release only in being NEXT_VERSION."""
+    tree = directory / "tree"
+    package = directory / "next.deb"
+    subprocess.run(["dpkg-deb", "--raw-extract", built_package(), tree], check=True)
+    for file in tree / "DEBIAN/control", *tree.glob("usr/lib/supvisors/**/supvisors/__init__.py"):
+        file.write_text(file.read_text().replace(__version__, NEXT_VERSION))
+    subprocess.run(["dpkg-deb", "-Znone", "--build", tree, package], check=True)
+    return package
 
 
 def _own_cgroup() -> Path:

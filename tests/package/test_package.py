@@ -6,16 +6,14 @@ The tests share one host and run in order, as the stages of the package's life.
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from supvisors import __version__
 from supvisors.cli.command_table import COMMANDS
 from tests.architecture.test_lock import entries
-from tests.package.hosts import MARKS, Host, built_package, debian_hosts
+from tests.package.hosts import MARKS, NEXT_VERSION, Host, built_package, debian_hosts, next_package
 
 pytestmark = MARKS
 
@@ -153,17 +151,12 @@ def test_the_package_has_the_licences_and_the_units(host: Host) -> None:
 
 
 def test_an_upgrade_restarts_nothing_and_reports_the_old_plugin(host: Host, tmp_path: Path) -> None:
-    tree = tmp_path / "tree"
-    subprocess.run(["dpkg-deb", "--raw-extract", built_package(), tree], check=True)
-    for file in tree / "DEBIAN/control", *tree.glob("usr/lib/supvisors/**/supvisors/__init__.py"):
-        file.write_text(file.read_text().replace(__version__, "99.0.0"))
-    subprocess.run(["dpkg-deb", "-Znone", "--build", tree, tmp_path / "next.deb"], check=True)
-    host.write("next.deb", (tmp_path / "next.deb").read_bytes())
+    host.write("next.deb", next_package(tmp_path).read_bytes())
 
     before = pids(host, "supvisors", "supvisors_http"), configuration(host)
     assert "supvisors cluster versions" in host.run("apt install -y ./next.deb")
     assert (pids(host, "supvisors", "supvisors_http"), configuration(host)) == before
-    assert "99.0.0" in host.run("supvisors version")
+    assert NEXT_VERSION in host.run("supvisors version")
     assert '"restart": "supervisord"' in host.run("supvisors cluster versions --json")
 
     # A new agent starts beside the old plugin, and a restart brings both up to date.

@@ -19,9 +19,16 @@ from tests.runner.requirements import AXE, REQUIREMENTS
 from tests.web.harness import Caller
 
 ARTEFACTS = ROOT / "build" / "screenshots"
-VIEWS = "overview hosts applications processes timeline plans conflicts what-if settings".split()
+VIEWS = "overview hosts applications processes timeline settings".split()
 VIOLATIONS = """addEventListener("securitypolicyviolation",
     (event) => reportError(new Error(`CSP: ${event.violatedDirective} ${event.blockedURI}`)))"""
+#: Messages of success would fade before a test on a busy machine has read them.
+NO_FADING = """addEventListener("DOMContentLoaded",
+    () => document.documentElement.style.setProperty("--fade-after", "3600s"))"""
+SMALL_TARGETS = """[...document.querySelectorAll(
+        "button, .button, input, select, nav a, [role=rowgroup] > *")]
+    .filter((each) => each.offsetWidth && Math.min(each.offsetWidth, each.offsetHeight) < 44)
+    .map((each) => `too small for a finger: ${each.outerHTML}`)"""
 ROWS = """(grids) => grids.flatMap((grid) => [...grid.querySelectorAll("[role=rowgroup] > *")])
     .map((row) => [...row.children].map((cell) => cell.textContent))"""
 
@@ -45,6 +52,7 @@ def profile(browser: Browser, **options: Any) -> Iterator[BrowserContext]:
     with browser.new_context(**options) as context:
         context.set_default_timeout(1000 * TIMEOUT_S)
         context.add_init_script(VIOLATIONS)
+        context.add_init_script(NO_FADING)
         context.on("weberror", lambda each: faults.append(f"{each.error} {each.error.stack}"))
         yield context
         for page in context.pages:
@@ -122,11 +130,16 @@ class Tab:
 
     def _shown(self) -> dict[str, Any]:
         shown: dict[str, Any] = {"site": self.page.locator(".site").text_content()}
-        shown["site"] = shown["site"][2:].replace("✕ no master", "★ ")
+        shown["site"] = shown["site"][2:].replace("✕ no master", " master ")
         for view in ("Hosts", "Applications", "Processes"):
             self.go(view.lower())
             rows = self.rows(view)
-            shown[view] = {name: state[2:].removesuffix(", last known") for name, state, *_ in rows}
+            shown[view] = {
+                row[0]: row[2]
+                if view == "Applications"
+                else row[1][2:].removesuffix(", last known")
+                for row in rows
+            }
         places = {row[0]: row[2].replace(" (last known)", "") for row in rows if row[2] != "—"}
         return shown | {"places": {name: set(on.split(", ")) for name, on in places.items()}}
 
@@ -156,7 +169,7 @@ def _expected_from_status(conf: Path) -> dict[str, Any]:
     named = {f"{p['application_name']}:{p['process_name']}": p for p in status["processes"]}
     count = f"{list(hosts.values()).count('RUNNING')}/{len(hosts)} hosts"
     return {
-        "site": f"{status['supvisors']['statename']}★ {status['master']}{count}",
+        "site": f"{status['supvisors']['statename']} master {status['master']}{count}",
         "Hosts": hosts,
         "Applications": {a["application_name"]: a["statename"] for a in status["applications"]},
         "Processes": {name: body["statename"] for name, body in named.items()},

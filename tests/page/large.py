@@ -77,3 +77,9 @@ def change(
             Publish(status, facts=facts),
         ]
     agent.publish(*outputs)
+
+
+def problem(title: str, reason: str = "") -> dict[str, object]:
+    """Return a problem of the cluster summary that has no processes and no actions."""
+    texts = {"id": title, "cause": "other", "subject": "", "title": title, "reason": reason}
+    return {**texts, "processes": [], "more": 0, "actions": []}

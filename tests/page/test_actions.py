@@ -97,10 +97,19 @@ def test_failure_stays_visible_across_views_until_dismissed(tab: Tab) -> None:
     expect(tab.detail.get_by_role("log")).to_contain_text("no disk")
 
 
+def test_application_view_previews_a_stop(tab: Tab) -> None:
+    tab.go("applications")
+    tab.row("shop").click()
+    tab.main.get_by_role("link", name="What if").click()
+    tab.button("is stopped").click()
+    expect(tab.main.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
+
+
 def test_application_action_shows_its_planned_steps_and_then_its_progress(
     tab: Tab, shop: Shop
 ) -> None:
-    tab.go("applications?show=application:shop")
+    tab.go("application?name=shop")
+    tab.main.get_by_role("link", name="Processes").click()
     expect(tab.grid("Start sequence")).to_contain_text(
         re.compile("1shop:loader.*2shop:db.*3shop:web_9.*3shop:web_10")
     )
@@ -112,12 +121,19 @@ def test_application_action_shows_its_planned_steps_and_then_its_progress(
     tab.button("Start shop").click()
     progress = "now: start shop:loader (RUNNING) · then: start shop:db"
     expect(tab.command_result("Start shop")).to_contain_text(progress)
-    tab.go("plans")
+    tab.main.get_by_role("link", name="Graph").click()
+    node = tab.main.get_by_role("list", name="Start order").get_by_role("link", name="db Step 2")
+    expect(node).to_contain_text("Waiting for shop:loader")
+    node.press("Enter")
+    expect(tab.detail.get_by_role("heading", name="Process shop:db")).to_be_visible()
+    tab.keys("Escape")
+    expect(node).to_be_focused()
+    tab.go("timeline?kind=plan")
     expect(tab.main).to_contain_text(progress)
     shop.gate.unlink()
     finish(tab, "Start shop")
-    expect(tab.grid("Past plans")).to_contain_text(re.compile("start finished[^:]*eve by http"))
-    tab.go("applications?show=application:shop")
+    expect(tab.grid("Timeline")).to_contain_text(re.compile("start finished[^:]*eve by http"))
+    tab.go("application?name=shop")
     for label, step in (
         ("Restart", "1 stop shop:web_9 alpha"),
         ("Rolling restart", "2 start shop:db beta"),
@@ -129,17 +145,17 @@ def test_application_action_shows_its_planned_steps_and_then_its_progress(
 
 
 def test_an_application_without_a_rule_stops_all_at_once(tab: Tab, shop: Shop) -> None:
-    tab.go("applications?show=application:ntp")
+    tab.go("application?name=ntp")
     confirm(tab, "Stop", "ntp", "1 stop ntp:ntp alpha", "1 stop ntp:ntp gamma")
     assert not shop.places("ntp")
 
 
-def test_drain_does_what_the_what_if_view_predicted(tab: Tab, shop: Shop) -> None:
+def test_drain_does_what_the_dry_run_predicted(tab: Tab, shop: Shop) -> None:
     tab.go("hosts?show=host:beta")
     tab.detail.get_by_role("link", name="What if this host fails?").click()
-    expect(tab.main.get_by_role("row", name="1 start shop:db gamma")).to_be_visible()
-    tab.main.get_by_label("What if").select_option(label="a host is drained")
-    expect(tab.main.get_by_role("row", name="1 stop shop:db beta")).to_be_visible()
+    expect(tab.detail.get_by_role("row", name="1 start shop:db gamma")).to_be_visible()
+    tab.button("is drained").click()
+    expect(tab.detail.get_by_role("row", name="1 stop shop:db beta")).to_be_visible()
     assert shop.places("shop:db") == ["beta"]
     tab.go("hosts?show=host:beta")
     confirm(tab, "Drain", "beta", "1 stop shop:db beta", "2 start shop:db gamma")
@@ -148,16 +164,17 @@ def test_drain_does_what_the_what_if_view_predicted(tab: Tab, shop: Shop) -> Non
     tab.button("Undrain").click()
     finish(tab, "Undrain beta")
     expect(tab.row("beta")).not_to_contain_text("drained")
-    expect(tab.row("beta")).to_contain_text(re.compile(r"CPU\d+ %Memory\d+ %Network\d"))
+    expect(tab.row("beta")).to_contain_text(re.compile(r"\d+ %\d+ %[\d.]+ \w*B/s"))
 
 
 def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> None:
-    tab.go("conflicts")
-    expect(tab.button("Keep oldest")).to_be_disabled()
+    tab.go("overview")
+    expect(tab.button("Keep oldest")).to_have_count(0)
     shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_9")
-    expect(tab.main).to_contain_text(
-        re.compile("shop:web_9 runs +on alpha for .* and on gamma for")
+    expect(tab.main.get_by_label("Problems")).to_contain_text(
+        re.compile("shop:web_9 .*runs on alpha for .*runs on gamma for")
     )
+    expect(tab.main.get_by_title("shop:web_9: conflict")).to_have_count(2)
     tab.button("Keep newest").click()
     expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
     shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_10")
@@ -171,6 +188,13 @@ def test_conciliation_performs_the_steps_in_the_dialog(tab: Tab, shop: Shop) -> 
     expect(tab.command_result("Resolve conflicts: keep oldest")).to_contain_text(
         "all conflicts are resolved"
     )
+    tab.page.mouse.move(0, 0)
+    expect(tab.button("Keep oldest")).to_have_count(0)
+    shop.supervisords["gamma"].rpc().supervisor.startProcess("shop:web_9")
+    tab.button("Keep the copy on alpha").click()
+    expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 gamma")).to_be_visible()
+    tab.dialog.get_by_role("button", name="Keep the copy on alpha").click()
+    wait_copies(shop.cluster, "shop:web_9", ["alpha"])
 
 
 def test_fencing_requires_typing_the_host_name(tab: Tab, shop: Shop) -> None:
@@ -201,7 +225,9 @@ def test_buttons_are_disabled_by_role_and_show_the_reason(
     assert not tab.button("Cancel").count()
     link = run("page", "--no-browser", "-c", shop.conf).stdout.strip()
     other = Tab(context, link, "hosts?show=host:beta")
-    expect(other.detail).to_contain_text("Fence, Unfence unavailable: requires the role admin")
+    expect(other.detail).to_contain_text(
+        "Fence, Unfence, Set log level unavailable: requires the role admin"
+    )
     expect(tab.button("Stop")).to_be_enabled()  # all tabs are signed in
     other.page.goto(link)
     expect(other.header).to_contain_text("was already used")
@@ -215,13 +241,13 @@ def test_keyboard_alone_reaches_all_views_and_stops_a_process(tab: Tab, shop: Sh
     tab.keys("?")
     expect(tab.dialog).to_contain_text("show only problems")
     tab.keys("Escape")
-    for key, view in zip("ohaptlcis", VIEWS, strict=True):
+    for key, view in zip("ohapts", VIEWS, strict=True):
         tab.keys("g", key)
         expect(tab.page.get_by_role("heading", level=1)).to_have_text(
             view.replace("-", " ").capitalize()
         )
     tab.keys("/", *"web", "Enter", "j", "l")
-    expect(tab.detail.get_by_role("log", name="stdout of shop:web_10")).to_be_visible()
+    expect(tab.detail.get_by_role("log", name="output of shop:web_10")).to_be_visible()
     tab.keys("Escape")
     expect(tab.grid("Processes")).to_be_focused()
     tab.keys("k", "x")

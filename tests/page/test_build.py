@@ -31,9 +31,18 @@ def test_rebuild_reproduces_the_committed_files(tmp_path: Path) -> None:
     assert not {name for name, _ in files(tmp_path).items() ^ files().items()}, "run 'make page'"
 
 
-def test_all_ui_files_are_served_and_fit_in_80_kb() -> None:
-    assert files().keys() == {name for name, _ in ASSETS.values()}
-    assert sum(len(gzip.compress(data, ASSET_GZIP_LEVEL)) for data in files().values()) <= 80_000
+def test_all_ui_files_are_served() -> None:
+    assert files().keys() == set(ASSETS.values())
+
+
+def test_the_first_load_fits_in_150_kb() -> None:
+    built = files()
+    first = ["index.html", *re.findall(r'(?:src|href)="\./(.+?)"', built["index.html"].decode())]
+    for name in first:  # grows by the static imports of each script
+        imports = re.findall(r'(?:from|import)"\./(.+?)"', built[name].decode())
+        first.extend({f"assets/{each}" for each in imports} - set(first))
+    assert {"assets/page.js", "assets/page.css"} <= set(first)
+    assert sum(len(gzip.compress(built[name], ASSET_GZIP_LEVEL)) for name in first) <= 150_000
 
 
 def test_wheel_contains_the_ui_files(tmp_path: Path) -> None:

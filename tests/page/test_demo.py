@@ -17,7 +17,7 @@ from playwright.sync_api import Browser, BrowserContext, expect
 from tests.architecture.tree import ROOT
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
-from tests.page.browser import VIEWS, Tab, profile
+from tests.page.browser import SMALL_TARGETS, VIEWS, Tab, profile
 from tests.web.harness import succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")
@@ -30,12 +30,8 @@ DETAILS = {
     "own-timeline": "host:beta&tab=timeline",
     "host": "host:alpha&tab=statistics",
     "site": "site",
-    "application": "application:shop",
+    "what-if": "host:beta&tab=what+if",
 }
-SMALL_TARGETS = """[...document.querySelectorAll(
-        "button, .button, input, select, nav a, [role=rowgroup] > *")]
-    .filter((each) => each.offsetWidth && Math.min(each.offsetWidth, each.offsetHeight) < 44)
-    .map((each) => `too small for a finger: ${each.outerHTML}`)"""
 
 
 @dataclass(frozen=True)
@@ -100,8 +96,15 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     def click(fragment: str) -> None:
         page.get_by_text(fragment, exact=True).first.click()
 
+    narration = page.get_by_role("region", name="Demo")
+    expect(narration).to_contain_text("all demo steps are done")
+    narration.get_by_role("button", name="Previous message").click()
+    expect(narration).to_contain_text("resolved the conflict")
+    narration.get_by_role("button", name="Hide the narration").click()
+    expect(narration).to_have_count(0)
     # What is wrong?
-    read("office:printer is FATAL.*exit code 3")
+    read("office:printer is down")
+    read("does not start on alpha.*exit code 3")
     click("office:printer")
     read("out of paper")
     # Where does it run?
@@ -129,8 +132,9 @@ def test_every_view_passes_accessibility_checks_and_fits_the_viewport(
     browser: Browser, demo: RunningDemo, width_px: int, look: str
 ) -> None:
     links = {view: view for view in VIEWS} | {
-        name: f"plans?show={show}" for name, show in DETAILS.items()
+        name: f"settings?show={show}" for name, show in DETAILS.items()
     }
+    links |= {"api": "api", "application": "application?name=shop"}
     faults = []
     with profile(
         browser, viewport={"width": width_px, "height": 800}, color_scheme=look
@@ -165,6 +169,52 @@ def test_theme_persists_and_animation_can_be_disabled(
     assert tab.page.evaluate(moving)
     tab.page.emulate_media(reduced_motion="reduce")
     assert not tab.page.evaluate(moving)
+
+
+def test_header_and_filters_take_at_most_a_quarter_of_a_phone(
+    browser: Browser, demo: RunningDemo
+) -> None:
+    with profile(browser, viewport={"width": 390, "height": 844}) as context:
+        tab = Tab(context, demo.link, "overview")
+        for view in ("hosts", "applications", "timeline", "processes?state=FATAL"):
+            tab.go(view)
+            filters = tab.main.get_by_role("search")
+            assert filters.evaluate("(bar) => bar.getBoundingClientRect().bottom") <= 844 / 4, view
+        tab.button("Filters").click()
+        expect(filters.get_by_label("State")).to_have_value("FATAL")
+        expect(filters.get_by_label("State")).to_be_visible()
+
+
+def test_success_fades_and_failure_stays(context: BrowserContext, demo: RunningDemo) -> None:
+    tab = Tab(context, demo.link, "settings?show=process:office:printer")
+    tab.button("Start").click()
+    expect(tab.command_result("Start office:printer")).to_contain_text("failed")
+    tab.go("settings?show=site")
+    tab.button("Reload rules").click()
+    tab.page.get_by_role("alertdialog").get_by_role("button", name="Reload rules").click()
+    tab.page.mouse.move(0, 0)
+    expect(tab.command_result("Reload rules")).to_contain_text("done")
+    tab.page.evaluate("document.documentElement.style.setProperty('--fade-after', '0s')")
+    expect(tab.command_result("Reload rules")).to_have_count(0)
+    expect(tab.command_result("Start office:printer")).to_have_css("opacity", "1")
+
+
+def test_a_view_from_another_build_is_not_run(context: BrowserContext, demo: RunningDemo) -> None:
+    tab = Tab(context, demo.link, "settings")
+    tab.page.evaluate("supvisorsBuild = 'before the upgrade'")
+    tab.go("application?name=shop")
+    expect(tab.main.get_by_role("alert")).to_contain_text("Supvisors was upgraded")
+    tab.button("Reload").click()
+    expect(tab.main).to_contain_text("shop")
+
+
+def test_links_to_former_views_lead_to_their_new_place(
+    context: BrowserContext, demo: RunningDemo
+) -> None:
+    tab = Tab(context, demo.link)
+    for link, title in (("plans", "Timeline"), ("conflicts", "Overview"), ("what-if", "Hosts")):
+        tab.go(link)
+        expect(tab.header.locator("[aria-current=page]")).to_have_text(title)
 
 
 def test_a_visitor_may_shut_the_demo_down(context: BrowserContext, demo: RunningDemo) -> None:

@@ -61,17 +61,22 @@ def test_rows_of_a_silent_host_are_marked_as_last_known(
 def test_ui_follows_the_loss_and_return_of_a_host(context: BrowserContext, shop: Shop) -> None:
     tab = Tab(context, shop.admin, "overview?show=process:shop:db")
     pinned = Tab(context, shop.admin, "overview?show=process:shop:db&on=beta")
-    for each in (tab, pinned):
+    merged = Tab(context, shop.admin, "logs?of=shop:*")
+    for each in (tab, pinned, merged):
         expect(each.page.get_by_role("log")).to_contain_text("open at beta")
     shop.cluster.kill_host("beta")
-    expect(tab.main.get_by_label("Problems")).to_contain_text(re.compile("beta (is SILENT|died)"))
-    expect(tab.main.get_by_label("Hosts")).to_contain_text("SILENTlast seen")
-    expect(tab.page.get_by_role("log")).to_contain_text("moved from beta to gammaopen at gamma")
+    expect(tab.main.get_by_label("Problems")).to_contain_text("beta is down")
+    expect(tab.main.get_by_label("Map")).to_contain_text("SILENTlast seen")
+    for each in (tab, merged):
+        lines = each.page.get_by_role("log").get_by_role("paragraph")
+        expect(lines).to_contain_text(["open at beta", "moved from beta to gamma", "open at gamma"])
+    expect(merged.main.get_by_title("stdout of shop:db on gamma").last).to_have_text("dbgammaout")
+    merged.page.close()
     expect(pinned.page.get_by_role("log")).to_contain_text(re.compile("cannot be read: .*beta"))
     assert tab.inspect("lost-host") == []
     tab.wait_consistent(shop.conf)
     shop.cluster.start("beta")
-    expect(pinned.page.get_by_role("log")).to_contain_text("the log can be read again")
+    expect(pinned.page.get_by_role("log")).to_contain_text("stdout log can be read again")
     expect(tab.header).to_contain_text("3/3 hosts")
     tab.wait_consistent(shop.conf)
 
@@ -105,7 +110,7 @@ def test_command_is_not_repeated_when_the_http_server_dies(
     shop.cluster.wait_operation()
     shop.cluster.wait_agreement()
     link = run("page", "--no-browser", "-c", shop.conf).stdout.strip()
-    tab = Tab(context, link, "processes?show=application:shop")
+    tab = Tab(context, link, "application?name=shop")
     shop.gate.touch()
     tab.button("Restart").click()
     tab.button("Restart shop").click()
@@ -152,7 +157,7 @@ def test_ui_handles_a_removed_group_and_the_loss_of_the_master(
     expect(tab.detail).to_contain_text("no host has this process")
     expect(tab.button("Restart tool:idle")).to_be_disabled()
     shop.cluster.kill_host("alpha")
-    expect(tab.header).to_contain_text("★ beta")
+    expect(tab.header).to_contain_text("master beta")
     tab.wait_consistent(shop.conf)
 
 

@@ -17,12 +17,12 @@ from playwright.sync_api import Browser, BrowserContext, expect
 
 from supvisors.api.roles import Role
 from supvisors.core.outputs import Publish
-from supvisors.model import AddressState, HealthState, HealthStatus, ProcessState
+from supvisors.model import AddressState, AddressStatus, HealthState, HealthStatus, ProcessState
 from supvisors.publisher import publisher
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.live.harness import wait_for
-from tests.page.browser import Tab, profile
-from tests.page.large import change, fill, status_of, tick
+from tests.page.browser import ARTEFACTS, Tab, profile
+from tests.page.large import change, fill, problem, status_of, tick
 from tests.web.synthetic import SyntheticAgent, synthetic
 
 pytestmark = pytest.mark.needs("chromium", "npm")
@@ -84,13 +84,13 @@ def test_rows_stay_under_the_pointer_and_actions_keep_their_target(
     expect(tab.row("app0:p20")).to_contain_text("RUNNING")
     tab.page.mouse.down()
     tab.page.mouse.up()
-    tab.button("Stop").click()
-    place = tab.button("Stop app0:p30").bounding_box()
+    tab.button("Disable").click()
+    place = tab.button("Disable app0:p30").bounding_box()
     change(agent, [10, 11, 30, 40], RUNNING)
     expect(tab.main).to_contain_text("No processes match the filter")
-    assert tab.button("Stop app0:p30").bounding_box() == place
-    tab.button("Stop app0:p30").click()
-    expect(tab.command_result("Stop app0:p30")).to_contain_text("rejected")
+    assert tab.button("Disable app0:p30").bounding_box() == place
+    tab.button("Disable app0:p30").click()
+    expect(tab.command_result("Disable app0:p30")).to_contain_text("rejected")
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("http.*"))
 
 
@@ -106,7 +106,7 @@ def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
     with synthetic() as agent:
         agent.summary = structs.replace(agent.summary, plans=(plan,))
         agent.start_http_server()  # a new server requests the cluster summary
-        tab = Tab(context, agent.caller, "plans")
+        tab = Tab(context, agent.caller, "timeline")
         expect(tab.main).to_contain_text(re.compile("now: stop shop:web .* · waiting: shop:db"))
 
 
@@ -116,23 +116,42 @@ def test_overview_of_300_hosts_keeps_its_layout_during_updates(
 ) -> None:
     tab = Tab(context, agent.caller, "overview")
     wrong = tab.main.get_by_label("Problems")
-    expect(wrong).to_have_text("● No problems")
-    expect(tab.main.get_by_label("Hosts").get_by_role("link")).to_have_count(300)
-    expect(tab.main.get_by_role("link", name="host299")).to_be_in_viewport(ratio=1)
+    tiles = tab.main.get_by_role("group", name="Map")
+    expect(wrong).to_have_text("No problems")
+    expect(tiles.get_by_role("link")).to_have_count(300)
+    expect(tiles.get_by_role("link", name="host299")).to_be_in_viewport(ratio=1)
     change(agent, [500, 600, 700], FATAL)
+    expect(tiles.get_by_label("Not running").get_by_role("link")).to_have_count(3)
+    agent.report(cluster_health="Degraded")
+    expect(wrong).to_contain_text("This host does not know the cause")
+    titles = [f"{name} has failed" for name in ("app5:p500", "app6:p600", "app7:p700")]
+    agent.report(problems=[problem(title) for title in titles])
     link = wrong.get_by_role("link", name="app7:p700")
     link.hover()
     place = link.bounding_box()
     change(agent, [500], RUNNING)
-    change(agent, [600], FATAL, "a long reason " * 30)
     tick(agent, [77], AddressState.SILENT)
-    expect(wrong).to_contain_text("host77 is SILENT")
+    longer = problem(titles[1], "a long reason " * 30)
+    agent.report(problems=[problem("host77 is down"), longer, problem(titles[2])])
+    expect(wrong).to_contain_text("host77 is down")
     assert link.bounding_box() == place
     expect(wrong.get_by_role("listitem").first).to_have_css("text-decoration-line", "line-through")
-    expect(tab.main.get_by_role("link", name="host77 SILENT")).to_have_text("✕")
+    expect(tiles.get_by_role("link", name="host77 SILENT")).to_have_text("✕")
     assert tab.inspect("300-hosts") == []
     change(agent, [600, 700], RUNNING)
     tick(agent, [77])
+    agent.report(cluster_health="Healthy", problems=[])
+
+
+@pytest.mark.long("live-long")
+def test_map_shows_1000_hosts_without_scrolling(browser: Browser) -> None:
+    hosts = [AddressStatus(f"host{n}", AddressState.RUNNING, 1, 1, 0) for n in range(1000)]
+    with synthetic() as agent, profile(browser, viewport={"width": 1440, "height": 900}) as context:
+        agent.publish(*map(Publish, hosts))
+        agent.start_http_server()
+        tab = Tab(context, agent.caller, "overview")
+        expect(tab.main.get_by_role("link", name="host999 RUNNING")).to_be_in_viewport(ratio=1)
+        tab.page.screenshot(path=ARTEFACTS / "1000-hosts.png")
 
 
 def test_updates_and_snapshots_keep_scroll_position_and_focus(
@@ -176,9 +195,9 @@ def test_aria_live_announcements_are_rate_limited(
         }"""
     )
     for count in range(1, 9):
-        change(agent, [1000 + count], FATAL)
-        expect(tab.page).to_have_title(re.compile(f"^{count} problem"))
-    expect(tab.page.locator("[aria-live=polite]")).to_have_text("8 problems")
+        agent.report(cluster_health="Degraded", problems=[problem(str(n)) for n in range(count)])
+        expect(tab.page).to_have_title(re.compile(f"^Degraded: {count} problem"))
+    expect(tab.page.locator("[aria-live=polite]")).to_have_text("Degraded: 8 problems")
     assert all(later - at_ms > 4900 for at_ms, later in pairwise(tab.page.evaluate("said")))
 
 
@@ -220,7 +239,7 @@ def test_old_statuses_are_shown_as_lagging(
     context: BrowserContext, agent: SyntheticAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A server that has fallen behind its agent forwards statuses with old timestamps."""
-    tab = Tab(context, agent.caller, "plans")
+    tab = Tab(context, agent.caller, "timeline")
     monkeypatch.setattr(publisher, "wall_clock_ms", lambda: int(time.time() - 610) * 1000)
 
     def shows_lag() -> bool:

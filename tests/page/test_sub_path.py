@@ -57,6 +57,8 @@ def test_each_sub_path_keeps_its_own_session(context: BrowserContext, tmp_path: 
             tab = Tab(context, f"{url}/{name}/")
             tab.wait_live()
             expect(tab.header).to_contain_text(name)
-            with tab.page.expect_request(f"{url}/{name}/api/v1/openapi.json") as request:
-                tab.page.goto(f"{url}/{name}/api.html")
+            tab.page.goto(f"{url}/{name}/api.html", wait_until="commit")
+            tab.page.get_by_text("GET /api/v1/version", exact=True).click()
+            with tab.page.expect_request(f"{url}/{name}/api/v1/version") as request:
+                tab.button("Send request").click()
             assert request.value.headers["authorization"] == f"Bearer {token}"

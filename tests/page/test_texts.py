@@ -5,6 +5,7 @@ The host has no anonymous role, so these tests also cover signing in.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,9 +14,10 @@ import pytest
 from playwright.sync_api import BrowserContext, Locator, expect
 
 from supvisors.api.roles import Role
+from tests.live.harness import wait_for
 from tests.page.browser import VIEWS, Tab
 from tests.ports import internal_port
-from tests.web.harness import Host, hosted
+from tests.web.harness import Host, hosted, succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")
 
@@ -32,6 +34,9 @@ command = tail -f -s 0.05 %(here)s/input
 stdout_logfile = %(here)s/echo.log
 startsecs = 0
 stopsignal = KILL
+[program:complain]
+command = sh -c 'echo WARN low on disk >&2; exec sleep 1000'
+startsecs = 0
 """ + "".join(f"[program:{name}]\ncommand = sleep 1000\nstartsecs = 0\n" for name in NAMES)
 
 
@@ -50,7 +55,8 @@ def write_log(host: Host, data: bytes) -> None:
 
 
 def tail(context: BrowserContext, host: Host) -> tuple[Tab, Locator]:
-    tab = Tab(context, host.alice, "processes?show=process:echo:echo&tab=tail")
+    tab = Tab(context, host.alice, "logs?of=echo:echo")
+    expect(tab.main).to_contain_text("· from alpha")
     tab.wait_answered()
     return tab, tab.page.get_by_role("log")
 
@@ -73,65 +79,123 @@ def test_hostile_names_are_escaped_and_actions_still_work(
         assert not tab.page.locator("body script, body img").count()
 
 
-def test_log_output_is_escaped_and_truncated_with_a_note(
+def test_log_viewer_shows_colours_levels_and_json_of_merged_processes(
+    context: BrowserContext, host: Host
+) -> None:
+    tab = Tab(context, host.alice, "processes?show=process:echo:echo&tab=tail")
+    expect(tab.detail).to_contain_text("There is no output on alpha yet")
+    tab.detail.get_by_role("link", name="Open in the log viewer").click()
+    log = tab.main.get_by_role("log")
+    lines = log.get_by_role("paragraph")
+    write_log(host, b"INFO \x1b[3")
+    expect(lines).to_have_text(["INFO"])
+    palette = b"".join(b"\x1b[%dm%d" % (code, code) for code in (*range(30, 38), *range(40, 48)))
+    write_log(host, b'1mred%b\x1b[m\n{"level": "error", "id": 7}\n' % palette)
+    expect(log.get_by_text("red")).to_have_css("color", "rgb(187, 0, 0)")
+    tab.button("Processes").click()
+    tab.dialog.get_by_label("complain:complain").check()
+    tab.button("Done").click()
+    expect(lines).to_contain_text(["INFO red", 'level="error" id=7', "WARN low on disk"])
+    expect(log.get_by_title("stderr of complain:complain on alpha")).to_be_visible()
+    for scheme in ("dark", "light"):
+        tab.page.emulate_media(color_scheme=scheme)
+        assert tab.inspect(f"logs-{scheme}") == []
+    tab.main.get_by_label("Level").select_option("warning")
+    tab.button("Format JSON").click()
+    expect(lines).to_have_text(['{"level": "error", "id": 7}', "WARN low on disk"])
+    tab.button("Remove echo:echo").click()
+    expect(lines).to_have_text(["WARN low on disk"])
+    with tab.page.expect_download() as download:
+        tab.button("Download").click()
+    assert download.value.path().read_text() == (
+        "complain:complain alpha stderr | WARN low on disk\n"
+    )
+
+
+def test_hostile_log_output_and_a_slow_search_do_no_harm(
     context: BrowserContext, host: Host
 ) -> None:
     tab, log = tail(context, host)
-    expect(log).to_have_text("the stdout log on alpha is empty")
-    write_log(host, b"\x1b[31mred\x1b]0;title\x07 \x00\x08 \xff\xfe <b>bold</b> \xe2\x80\xae\n")
-    expect(log).to_contain_text("␛[31mred␛]0;title␇ ␀␈ \ufffd\ufffd <b>bold</b>")
-    expect(log).to_contain_text("U+202E")
+    link = b"\x1b]8;;javascript:alert(1)\x1b\\link\x1b]8;;\x1b\\"
+    write_log(host, b"\x1b[2J\x1b]0;title\x07%b \x1bc\x00\x08 \xff\xfe <b>b</b> " % link)
+    write_log(host, "\u202e\n".encode())
+    expect(log).to_contain_text("outlink ␛c␀␈ \ufffd\ufffd <b>b</b> ‹U+202E›")  # noqa: RUF001
+    assert not log.locator("p a, p b").count()
     write_log(host, b"x" * 1_000_000 + b"\nafter\n")
-    expect(log).to_contain_text("xtruncated: 998,000 more charactersafter")
+    expect(log).to_contain_text("xtruncated: 996,000 more characters")
     expect(log.get_by_text("after")).to_be_in_viewport()
+    assert log.evaluate("(log) => log.scrollWidth == log.clientWidth")
+    tab.button("Wrap lines").click()
+    assert log.evaluate("(log) => log.scrollWidth > log.clientWidth")
     assert tab.inspect("output") == []
+    tab.button("Regular expression").click()
+    search = tab.main.get_by_label("Search the output")
+    for pattern, problem in (("(x+x+)+y", "too slow"), ("(", "Invalid regular expression")):
+        search.fill(pattern)
+        expect(tab.main.get_by_role("alert")).to_contain_text(problem)
+    wait_for(lambda: tab.page.evaluate("true") and not tab.page.workers, lambda: "a worker runs")
+    search.fill("^A.t")
+    expect(log.get_by_role("paragraph")).to_have_text(["after"])
+    expect(log.locator("mark")).to_have_text("aft")
 
 
-def test_log_tail_supports_pause_search_and_scrolling_back(
+def test_log_viewer_supports_pause_search_and_scrolling_back(
     context: BrowserContext, host: Host
 ) -> None:
     tab, log = tail(context, host)
     expect(log).to_contain_text("earlier output is in the log on alpha")
     tab.button("Pause").click()
-    expect(tab.detail).to_contain_text("paused")
-    write_log(host, b"".join(b"line %d\n" % number for number in range(200)))
-    expect(tail(context, host)[1]).to_contain_text("line 199")
-    assert "line 0" not in log.inner_text()
+    write_log(host, b"".join(b"line %d %b\n" % (n, b"w " * 99 * (n % 3)) for n in range(200)))
+    expect(tab.button("Show 200 new lines")).to_be_visible()
+    assert "line " not in log.inner_text()
     tab.button("Pause").click()
     expect(log.get_by_text("line 199")).to_be_in_viewport()
-    log.evaluate("(log) => log.scrollTo(0, 100)")
+    # Wrapped rows move by exactly the scrolled distance, although other rows come and go.
+    for _ in range(4):
+        row = log.get_by_text(re.compile(r"^line \d+")).nth(14)
+        row = log.get_by_text(row.inner_text(), exact=True)
+        before = row.evaluate("(row) => row.getBoundingClientRect().top")
+        log.evaluate("(log) => log.scrollBy(0, -300)")
+        tab.painted()
+        assert row.evaluate("(row) => row.getBoundingClientRect().top") == before + 300
     write_log(host, b"last\n")
-    expect(tab.detail).to_contain_text("to see new lines")
-    assert log.evaluate("(log) => log.scrollTop") == 100
+    expect(tab.button("Show 1 new line")).to_be_visible()
+    assert row.evaluate("(row) => row.getBoundingClientRect().top") == before + 300
+    log.press("Home")
+    expect(log.get_by_text("earlier output")).to_be_in_viewport()
     log.evaluate("(log) => log.scrollTo(0, log.scrollHeight)")
     expect(log.get_by_text("last")).to_be_in_viewport()
-    tab.detail.get_by_label("Filter the output").fill("line 19")
-    expect(log.get_by_text("line")).to_have_count(12)
-    expect(tab.detail).to_contain_text("lines hidden")
+    tab.main.get_by_label("Search the output").fill("LINE 19")
+    expect(log.locator("mark")).to_have_text(["line 19"] * 11)
+    expect(tab.main).to_contain_text(re.compile(r"12 of 2\d\d lines"))
 
 
-def test_log_flood_is_skipped_with_a_note(context: BrowserContext, host: Host) -> None:
+def test_log_flood_is_dropped_or_skipped_with_a_note(context: BrowserContext, host: Host) -> None:
     tab, log = tail(context, host)
-    tab.button("Pause").click()
-    with (host.supervisord.directory / "echo.log").open("ab") as file:
+    with (host.supervisord.directory / "echo.log").open("ab", buffering=0) as file:
+        file.write(b"z\n" * 60_000 + b"the middle\n")
+        expect(log).to_contain_text("the middle")
+        assert log.get_by_role("paragraph").count() < 100
+        log.press("Home")
+        expect(log).to_contain_text(re.compile(r"has dropped 10,\d+ earlier lines"))
+        tab.keys("End")
         file.write((b"y" * 99_999 + b"\n") * 200 + b"the end\n")
-    tab.button("Pause").click()
-    expect(log).to_contain_text(re.compile("output was skippedy+the end"))
+    expect(log.get_by_role("paragraph")).to_contain_text(["output was skipped", "y", "the end"])
 
 
 def test_log_rotation_and_deletion_are_shown(context: BrowserContext, host: Host) -> None:
-    _, log = tail(context, host)
+    lines = tail(context, host)[1].get_by_role("paragraph")
     file = host.supervisord.directory / "echo.log"
     supervisor = host.supervisord.rpc().supervisor
     file.rename(f"{file}.1")
     supervisor.clearProcessLogs("echo")  # opens a new file
     write_log(host, b"second file\n")
-    expect(log).to_contain_text("the log was rotatedsecond file")
+    expect(lines).to_contain_text(["the log was rotated", "second file"])
     file.unlink()
-    expect(log).to_contain_text(re.compile("second filethe log cannot be read: .*No such file"))
+    expect(lines).to_contain_text(["second file", re.compile("cannot be read: .*No such file")])
     supervisor.clearProcessLogs("echo")
     write_log(host, b"third\n")
-    expect(log).to_contain_text("output may be missingthird")
+    expect(lines).to_contain_text(["No such file", "output may be missing", "third"])
 
 
 def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host: Host) -> None:
@@ -144,13 +208,50 @@ def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host:
     tab.main.get_by_label("Token").fill(str(host.caller("bob", Role.VIEW).token))
     tab.keys("Enter")
     expect(tab.row("echo:echo")).to_be_visible()
-    routes = Tab(context, f"{host.anonymous.url}/api.html")
+    routes = Tab(context, f"{host.anonymous.url}/#/api")
     routes.page.get_by_text("GET /api/v1/me", exact=True).click()
     routes.button("Send request").click()
     expect(routes.main).to_contain_text('"bob"')
+    routes.page.close()
     host.tokens.remove("bob")
     expect(tab.main).to_contain_text("This server requires you to sign in")
     assert "alpha" not in tab.page.inner_text("body")
+
+
+@pytest.mark.needs("curl")
+def test_api_reference_confirms_changes_and_reads_streams(
+    context: BrowserContext, host: Host
+) -> None:
+    tab = Tab(context, host.alice, "api")
+
+    def route(topic: str, line: str) -> Locator:
+        routes = tab.main.get_by_role("region", name=topic).get_by_role("group")
+        found = routes.filter(has=tab.page.get_by_text(line, exact=True))
+        found.locator("summary").click()
+        return found
+
+    stream = route("Events", "GET /api/v1/events")
+    stream.get_by_role("button", name="Send request").click()
+    expect(stream).to_contain_text("event: snapshot")
+    stop = route("Processes", "POST /api/v1/processes/{namespec}/stop")
+    stop.get_by_label("namespec").fill("echo:echo")
+    stop.get_by_label("wait").select_option("true")
+    stop.get_by_role("button", name="Send request").click()
+    expect(tab.dialog).to_contain_text("""-d '{"wait":true}'""")
+    tab.keys("Enter")  # on Cancel
+    expect(stop).to_contain_text("No request was sent yet")
+    stop.get_by_role("button", name="Send request").click()
+    tab.button("Send POST").click()
+    expect(stop).to_contain_text('"done": true')
+    assert host.supervisord.info("echo")["statename"] == "STOPPED"
+    expect(stream).to_contain_text("alice by http")
+    stream.get_by_role("button", name="Stop reading").click()
+    expect(stream).to_contain_text("You stopped reading")
+    assert str(host.alice.token) not in tab.page.content()
+    assert tab.inspect("api-request") == []
+    curl = stop.locator("pre").first.inner_text().replace("/stop", "/start")
+    succeed("sh", "-c", curl, env=os.environ | {"TOKEN": str(host.alice.token)})
+    assert host.supervisord.info("echo")["statename"] == "RUNNING"
 
 
 def test_host_removed_from_the_address_list_disappears(context: BrowserContext, host: Host) -> None:

@@ -180,6 +180,7 @@ REQUIREMENTS = {
         lambda: any(map(find_program, ("chromium", "chromium-headless-shell"))),
         _apt("chromium-headless-shell fonts-dejavu-core"),
     ),
+    "firefox": Requirement("browser", _programs("firefox-esr"), _apt("firefox-esr")),
     "npm": Requirement("browser", lambda: _programs("npm")() and AXE.exists(), _NODE),
     "netns": Requirement(
         "netns",

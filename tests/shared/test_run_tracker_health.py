@@ -115,6 +115,19 @@ def test_reload_counts_a_running_process_as_passed_if_its_check_has_changed(
     assert host.run.health is health
 
 
+def test_process_that_starts_after_a_reload_of_supervisord_must_pass_a_new_check() -> None:
+    host = Host(Instruction(DB))
+    host.runs.leave("reload")
+    host.runs.stop_locally(DB)
+    host.runs.gone(DB)
+    host.runs.reloaded()
+    assert host.runs.autostart(DB) is None
+    host.runs.spawned(DB)
+    host.runs.running(DB)
+    host.instruct(CHECKED, "second")
+    assert (host.run.health, host.run.awaits_readiness) == (HealthState.WAITING, True)
+
+
 def test_unhealthy_process_is_restarted_five_times_in_ten_minutes() -> None:
     host = Host()
     for delay_s in (0, 1, 2, 4, 8, 585):

@@ -6,17 +6,23 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
+from supvisors.model import Topology
+from tests.sim.faults import Plan
 from tests.sim.workload import Workload
 
 #: Lower seeds keep their workload, because regression tests replay them.
 FIRST_ADDRESSES_SEED: Final = 3000
 
 
-def with_addresses(workload: Workload, hosts: tuple[str, ...], seed: int) -> Workload:
+def with_addresses(workload: Workload, plan: Plan, seed: int) -> Workload:
     """Return a workload in which some programs select their hosts by label or by index."""
     rng = Random(f"addresses of {seed}")
     if seed < FIRST_ADDRESSES_SEED or rng.random() < 0.4:
         return workload
+    hosts = tuple(plan.lists)
+    # If the address lists differ in order, docs/rules.md requires a selector to name its hosts.
+    has_one_order = plan.topology is not Topology.MESH or set(plan.lists.values()) == {hosts}
+    every = () if has_one_order else hosts
     # Only one host has `solo`. If a selector applied to a label of several hosts, its result would
     # depend on which of them the master has ever reached, and the checker could not predict it.
     having = {"gpu": rng.sample(hosts, rng.randint(1, len(hosts))), "solo": [rng.choice(hosts)]}
@@ -25,7 +31,7 @@ def with_addresses(workload: Workload, hosts: tuple[str, ...], seed: int) -> Wor
     for name in rng.sample(sorted(rules), rng.randint(1, 5)):
         some = rng.sample(hosts, rng.randint(1, len(hosts)))
         selector = rng.choice("##@")
-        lists = [["@gpu"], ["@solo", "@unused", *some], [selector], [selector, *some]]
+        lists = [["@gpu"], ["@solo", "@unused", *some], [selector, *every], [selector, *some]]
         lists.append([selector, "@solo"])
         rules[name] = replace(rules[name], addresses=tuple(rng.choice(lists)))
         if rng.random() < 0.8:

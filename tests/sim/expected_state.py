@@ -249,6 +249,7 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         if any(
             tap.address not in drained
             and tap.address in allowed_hosts(name, rule, history.configuration)
+            and not _is_done_replica(agent, history, name, tap.address)
             for tap in lacks(name, rule, taps)
         )
     }
@@ -294,6 +295,14 @@ def _health_of(tap: Tap) -> list[HealthStatus]:
 
 def _is_shown_done(why: ProcessExplanation) -> bool:
     return any(slot.reason == Reason.COMPLETED for slot in why.slots)
+
+
+def _is_done_replica(agent: Agent, history: History, namespec: str, host: str) -> bool:
+    """Return whether a replica has completed and is shown so, even after a reboot of its host."""
+    runs = [run for run in history.runs if (run.program, run.host) == (namespec, host)]
+    why = agent.core.why(namespec) if runs and runs[-1].ending is Ending.COMPLETED else None
+    slots = why.slots if why is not None else ()
+    return any((slot.replica, slot.reason) == (host, Reason.COMPLETED) for slot in slots)
 
 
 def _counted(status: ProcessStatus, done: set[str]) -> ProcessStatus:

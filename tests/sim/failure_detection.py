@@ -141,9 +141,12 @@ class FailureDetectionCheck:
     def _first_wait_s(self, address: str) -> float:
         """Return how long an agent must wait for the first heartbeat of a host."""
         limits = self._limits
-        if self._plan.core and address not in self._plan.core:
+        if self._is_outside_core(address):
             return min(limits.synchro_timeout_s, limits.inactivity_s)
         return limits.synchro_timeout_s
+
+    def _is_outside_core(self, address: str) -> bool:
+        return bool(self._plan.core) and address not in self._plan.core
 
     def _why_not(
         self,
@@ -163,7 +166,8 @@ class FailureDetectionCheck:
             or (peer_evidence.heartbeat is not None and peer_evidence.heartbeat.orphaned)
         ):
             return ""
-        if self._plan.gentle and not self._plan.may_be_silent:
+        is_late_console = was is S.UNKNOWN and self._is_outside_core(address)
+        if self._plan.gentle and not self._plan.may_be_silent and not is_late_console:
             return "no fault of a gentle plan may make a host look dead"
         evidence = self._of(agent)
         if now in ISOLATED_STATES and evidence.fenced & {address, agent.host.address}:

@@ -161,7 +161,7 @@ class World:
         # The text is part of the random seed: changing it changes every recorded run.
         rng = Random(f"site of {seed}")
         workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
-        workload = with_formulas(with_addresses(workload, names, seed), seed)
+        workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
         return with_health(with_placements(workload, self.plan, seed), seed)
 
     def _configuration(self) -> recorded.Configuration:

@@ -14,6 +14,9 @@ import zlib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Any
+
+from msgspec import structs
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
@@ -65,16 +68,16 @@ class SyntheticAgent:
         if self._journal_bytes:
             journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
         self._events = EventService([Port(HOST, self.event_port)], journal, None, log)
-        control_socket = ControlSocket(
+        self._control_socket = ControlSocket(
             address="alpha",
             run=_answer,
             summary=lambda: SummaryUpdate(self.summary, self.event_port),
             metrics=lambda: AgentMetrics(self._processes, self._events.journal_counts()),
             write_log=lambda _note: None,
         )
-        await control_socket.open(str(self.directory / "desk"))
+        await self._control_socket.open(str(self.directory / "desk"))
         await self._is_over.wait()
-        control_socket.close()
+        self._control_socket.close()
         self._events.close()
 
     def start_http_server(self) -> None:
@@ -97,6 +100,11 @@ class SyntheticAgent:
                 self._events.publish(output)
 
         asyncio.run_coroutine_threadsafe(publish(), self._loop).result(TIMEOUT_S)
+
+    def report(self, **fields: Any) -> None:
+        """Change fields of the cluster summary, and send it to the HTTP server."""
+        self.summary = structs.replace(self.summary, **fields)
+        self._loop.call_soon_threadsafe(self._control_socket.changed)
 
     def events(self, count: int, reason: str = "") -> None:
         numbers = range(self.number + 1, self.number + count + 1)

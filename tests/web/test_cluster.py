@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from supvisors.web.feed.samples import BACKGROUND_PERIODS
 from tests.cli.harness import COMMAND, run
 from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for
@@ -131,6 +134,22 @@ def test_statistics_come_from_any_host_unless_they_are_off(http_cluster: HttpClu
     ]
 
 
+@pytest.mark.long("live-long")
+def test_statistics_history_begins_before_the_first_request(http_cluster: HttpCluster) -> None:
+    alpha = http_cluster.hosts["alpha"].alice
+    began_ms = time.time_ns() // 1_000_000
+
+    def own_samples_since_then() -> int:
+        found = alpha.get("addresses/alpha/statistics/history").json["host"]
+        return sum(each["date_ms"] > began_ms for each in found)
+
+    wait_for(lambda: own_samples_since_then() > BACKGROUND_PERIODS + 1, every_s=1, timeout_s=120)
+    asked_ms = time.time_ns() // 1_000_000
+    found = alpha.get("addresses/beta/statistics/history?namespec=supvisors:supvisors").json
+    assert found["host"][0]["date_ms"] < asked_ms
+    assert found["process"][0]["date_ms"] < asked_ms
+
+
 def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     http_cluster: HttpCluster,
 ) -> None:
@@ -148,6 +167,14 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     assert len(planned["orders"]) == (master != "gamma")
     for order in planned["orders"]:
         wait_copies(http_cluster.cluster, order["namespec"], [order["address"]], *others)
+    lost = {"kind": "process", "who": "supvisors:supvisors", "why": f"lost with {master}"}
+    wait_for(
+        lambda: any(
+            lost.items() <= each["data"].items()
+            for each in caller.get(f"history?state=FATAL&address={master}").json["items"]
+        )
+    )
+    assert caller.get("history?state=RUNNING&header=happening").json["items"] == []
     http_cluster.server.wait("/hosts")
     for name in others:
         wait_for(
@@ -156,3 +183,32 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     ((_, text),) = {(each["id"], each["text"]) for each in http_cluster.server.bodies("/hosts")}
     assert text == f"{master} is SILENT"
     assert [each["process"] for each in http_cluster.server.bodies("/exits")] == ["tool:crash"]
+    check_health_after_loss([http_cluster.hosts[name] for name in others], master)
+
+
+def check_health_after_loss(hosts: list[Host], lost: str) -> None:
+    """Check that `status`, REST and the metrics of all hosts agree, also after a repair."""
+
+    def is_shown(cluster: str, shop: str) -> bool:
+        for host in hosts:
+            status = json.loads(run("status", "--json", "-c", host.supervisord.conf).stdout)
+            for body in (status, host.alice.get("board").json):
+                if (body["cluster_health"], body["application_health"]["shop"]) != (cluster, shop):
+                    return False
+            if not (
+                host.alice.metric("cluster_health", status=cluster)
+                and host.alice.metric("application_health", application="shop", status=shop)
+            ):
+                return False
+        return True
+
+    wait_for(lambda: is_shown("Degraded", "Healthy"))
+    text = run("status", "-c", hosts[0].supervisord.conf).stdout
+    assert text.startswith("Supvisors  Degraded  OPERATION")
+    (problem,) = (p for p in hosts[0].alice.get("board").json["problems"] if p["cause"] != "other")
+    assert problem["id"] == f"host_down:{lost}"
+    assert [(each["command"], each["params"]) for each in problem["actions"]] == [
+        ("absent", {"name": lost})
+    ]
+    hosts[0].supervisord.rpc().supvisors.absent(lost)
+    wait_for(lambda: is_shown("Healthy", "Healthy"))

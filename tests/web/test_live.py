@@ -97,9 +97,9 @@ def test_a_bad_request_gets_an_error_with_its_id(
 
 def test_the_number_of_open_requests_per_socket_is_limited(host: Host) -> None:
     with signed_in(host.alice) as (socket, messages):
-        for number in range(17):
+        for number in range(41):
             socket.send(json.dumps({"id": number, "watch": {}}))
-        assert until(messages, "error", status=429)[-1]["id"] == 16
+        assert until(messages, "error", status=429)[-1]["id"] == 40
 
 
 @pytest.mark.parametrize("first", [None, '{"auth":"wrong"}', '{"id":1,"watch":{}}'])

@@ -2,13 +2,15 @@
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { caller } from "../api/socket";
+import type { Params } from "../api/types";
 import { Dialog } from "../components/Dialog";
 import { Steps } from "../components/plans";
-import { Answered, Sentence } from "../components/text";
+import { Answered, Choice, Sentence } from "../components/text";
 import { clusterSummary, freshness, isJoined } from "../state/cluster";
 import { useQuery } from "../state/query";
 import type { Action } from "./catalogue";
 import { SentCommands, sendCommand } from "./commands";
+import { CommandIcon, isDestructive } from "./look";
 
 /** The action requested by a keyboard shortcut. Links never trigger one, as they are untrusted. */
 export const pressedByKey = signal<{ place: string; label: string } | null>(null);
@@ -21,8 +23,19 @@ export function missingRoleReason(command: string): string {
     : "";
 }
 
+/** Returns why an action cannot be run now, or "". `off` is a reason that overrides its own. */
+export function disabledReason(action: Action, off?: string | false): string {
+  return (
+    (!isJoined.value && "not connected to the agent") ||
+    missingRoleReason(action.command) ||
+    off ||
+    action.off ||
+    ""
+  );
+}
+
 /** Ignores the second click of a double click, which may hit a button that has just appeared. */
-const isDeliberate = (event: MouseEvent) => event.detail < 2;
+export const isDeliberate = (event: MouseEvent) => event.detail < 2;
 
 interface ActionBarProps {
   place: string;
@@ -36,18 +49,13 @@ interface ActionBarProps {
 export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const [asked, setAsked] = useState("");
   const [tried, setTried] = useState("");
-  const disabledReason = (action: Action) =>
-    (!isJoined.value && "not connected to the agent") ||
-    missingRoleReason(action.command) ||
-    off ||
-    (isLoading && "the rules are still loading") ||
-    action.off ||
-    "";
+  const whyOff = (action: Action) =>
+    disabledReason(action, off || (isLoading && "the rules are still loading"));
   const find = (label: string) => actions.find((action) => action.label === label);
   // Keys are easy to press by accident, so a shortcut always asks for confirmation.
   const press = (action: Action, asks = !!action.consequence) => {
-    setTried(disabledReason(action) && action.label);
-    if (disabledReason(action)) return;
+    setTried(whyOff(action) && action.label);
+    if (whyOff(action)) return;
     setAsked(asks ? action.label : "");
     if (!asks) sendCommand(action, place);
   };
@@ -66,15 +74,16 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   );
 
   const confirming = find(asked);
-  const offs = actions.filter(disabledReason);
+  const offs = actions.filter(whyOff);
   const blocked =
     offs.find((action) => action.label === tried) ??
-    offs.find((action) => disabledReason(action) !== action.off);
-  const reason = blocked && disabledReason(blocked);
+    offs.find((action) => whyOff(action) !== action.off);
+  const reason = blocked && whyOff(blocked);
   const labels = actions
-    .filter((action) => disabledReason(action) === reason)
+    .filter((action) => whyOff(action) === reason)
     .map((action) => action.label);
-  const Confirmation = confirming?.dryRun || confirming?.phrase ? InDialog : InPlace;
+  const Confirmation =
+    confirming?.dryRun || confirming?.phrase || confirming?.field ? ActionDialog : InPlace;
   return (
     <div
       class="acts"
@@ -85,10 +94,12 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
           <button
             type="button"
             key={action.label}
-            aria-disabled={!!disabledReason(action)}
-            title={disabledReason(action)}
+            class={isDestructive(action.command) ? "destructive" : ""}
+            aria-disabled={!!whyOff(action)}
+            title={whyOff(action)}
             onClick={(event) => isDeliberate(event) && press(action)}
           >
+            <CommandIcon command={action.command} />
             {action.label}
           </button>
         ))}
@@ -104,7 +115,7 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
         <Confirmation
           key={asked}
           action={confirming}
-          off={disabledReason(confirming)}
+          off={whyOff(confirming)}
           end={(action) => {
             setAsked("");
             if (action) sendCommand(action, place);
@@ -125,13 +136,13 @@ interface ConfirmationProps {
 
 function Buttons({ action, off, end }: ConfirmationProps) {
   return (
-    <div class="controls">
-      <button type="button" autofocus={!!action.dryRun} onClick={() => end()}>
+    <div class="controls choices">
+      <button type="button" autofocus={!!action.dryRun && !action.field} onClick={() => end()}>
         Cancel
       </button>
       <button
         type="button"
-        class="danger"
+        class={isDestructive(action.command) ? "danger" : "primary"}
         aria-disabled={!!off}
         title={off}
         onClick={(event) => !off && isDeliberate(event) && end(action)}
@@ -170,13 +181,17 @@ function InPlace(props: ConfirmationProps) {
   );
 }
 
-function InDialog({ action, off, end }: ConfirmationProps) {
+export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
-  const [more, setMore] = useState({});
+  const { field, option } = action;
+  const [entered, setMore] = useState<Params>({});
+  const [hasOption, setOption] = useState(false);
+  const more = { ...entered, ...(hasOption && option?.params) };
+  const isMissing = !!field && !more[field.param];
   const [command = "plan_", params] = action.dryRun ?? [];
   const { conflicts, intents, master, rules } = clusterSummary.value;
   const version = JSON.stringify([conflicts, intents, master, rules]);
-  const steps = useQuery(command, params ? { ...params, ...more } : null, {
+  const steps = useQuery(command, params && !isMissing ? { ...params, ...more } : null, {
     everyMs: 5000,
     version,
   });
@@ -186,6 +201,7 @@ function InDialog({ action, off, end }: ConfirmationProps) {
   const whyNot =
     off ||
     (hasGrown && "a new conflict has appeared; cancel and review the list again") ||
+    (isMissing && `${field.options ? "choose" : "enter"} the ${field.label.toLowerCase()} first`) ||
     (params && !steps.value && !steps.problem && "the preview is still loading") ||
     (typed.trim() === (action.phrase ?? "") ? "" : `type ${action.phrase} first`);
   return (
@@ -204,9 +220,37 @@ function InDialog({ action, off, end }: ConfirmationProps) {
           />
         </label>
       )}
+      {field?.options ? (
+        <div class="roomy">
+          <Choice
+            label={field.label}
+            value={`${more[field.param] ?? ""}`}
+            options={[["", "choose…"], ...field.options()]}
+            choose={(value) => setMore({ [field.param]: value })}
+          />
+        </div>
+      ) : (
+        field && (
+          <label>
+            <span>{field.label}</span>
+            <input
+              autocomplete="off"
+              autocapitalize="off"
+              spellcheck={false}
+              onInput={(event) => setMore({ [field.param]: event.currentTarget.value })}
+            />
+          </label>
+        )
+      )}
+      {option && (
+        <label class="option">
+          <input type="checkbox" onChange={(event) => setOption(event.currentTarget.checked)} />
+          {option.label}
+        </label>
+      )}
       {params && (
         <div class="scroll preview" tabIndex={0}>
-          <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>
+          {!isMissing && <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>}
         </div>
       )}
       {action.phrase && (

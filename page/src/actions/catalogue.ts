@@ -1,6 +1,8 @@
 // All actions of the web UI and the confirmation that each needs. The server defines the roles.
+import { computed } from "@preact/signals";
 import type { Params } from "../api/types";
-import { clusterSummary, processes, seenBy } from "../state/cluster";
+import { applications, clusterSummary, hosts, processes, revision, seenBy } from "../state/cluster";
+import { copiesOf, isReachable, managed, members } from "../state/copies";
 import { formatList } from "../state/format";
 import { intents } from "../state/summary";
 
@@ -16,43 +18,137 @@ export interface Action {
   dryRun?: [`plan_${string}`, Params];
   /** The text that the user must type to confirm. */
   phrase?: string;
+  /** A parameter that the user must enter or choose. It is passed to the dry run too. */
+  field?: { param: string; label: string; options?: () => string[] };
+  /** Parameters that the user can add with a checkbox. They are passed to the dry run too. */
+  option?: { label: string; params: Params };
+  /** In a bulk action, each command must finish before the next one is sent. */
+  isSerial?: boolean;
   /** Why the action is currently disabled. */
   off?: string | false;
 }
 
-const about = (target: string, actions: Omit<Action, "title">[]): Action[] =>
-  actions.map((action) => ({ ...action, title: `${action.label} ${target}` }));
+type Untitled = Omit<Action, "title"> & { title?: string };
+
+const about = (target: string, actions: Untitled[]): Action[] =>
+  actions.map((action) => ({ title: `${action.label} ${target}`, ...action }));
 
 /** Returns why Supvisors' own programs have no actions: they would affect all hosts at once. */
 export const builtInReason = (name: string) =>
-  /^supvisors(_http)?(:|$)/.test(name) &&
+  /^supvisors(_http|_demo)?(:|$)/.test(name) &&
   "this program is part of Supvisors; use supervisorctl on its host";
 
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";
 
+const onThisHost = () => ({
+  label: `Start on ${seenBy.value}, which serves this page`,
+  params: { strategy: "LOCAL" },
+});
+
+const NOT_RUNNING = "the process is not running";
+const ALREADY_RUNNING = "the process is already running";
+
+const placesOf = (namespec: string) => processes.peek(namespec)?.body.addresses ?? [];
+
+/** The namespecs that a plan in progress still has to start or stop. */
+const planned = computed(
+  () =>
+    new Set(clusterSummary.value.plans.flatMap(({ active, waiting }) => [...active, ...waiting])),
+);
+
+/** The namespecs of which an operator has stopped the copy on some host. */
+const partlyHeld = computed(
+  () =>
+    new Set(
+      clusterSummary.value.intents
+        .filter(({ name }) => name.includes(" at "))
+        .map(({ name }) => name.split(" at ")[0]),
+    ),
+);
+
+/** Returns whether a start could add a copy of a process. */
+function lacksCopy(namespec: string): boolean {
+  const present = placesOf(namespec).length;
+  return present < (copiesOf(namespec).wanted || 1) || partlyHeld.value.has(namespec);
+}
+
+/** Returns whether a stop has an effect. For a process that is due to start, it prevents that. */
+const canStop = (namespec: string) =>
+  placesOf(namespec).length > 0 || !!copiesOf(namespec).wanted || planned.value.has(namespec);
+
+function disabledProcessReason(namespec: string): string | false {
+  return (
+    intents.value.get(`process ${namespec}`)?.wanted === "disabled" && "the process is disabled"
+  );
+}
+
+/** Disables all actions if there is a reason to. */
+const unless = (off: string | false, actions: Action[]) =>
+  off ? actions.map((action) => ({ ...action, off })) : actions;
+
+const processOff = (namespec: string) =>
+  processes.get(namespec) ? builtInReason(namespec) : "no host has this process";
+
+function moveAction(namespec: string): Untitled {
+  const places = placesOf(namespec);
+  return {
+    label: "Move",
+    command: "move_process",
+    params: { namespec },
+    dryRun: ["plan_on_host", { namespec, action: "move" }],
+    field: {
+      param: "address",
+      label: "Target host",
+      options: () =>
+        hosts.names.value.filter((host) => isReachable(host) && !places.includes(host)),
+    },
+    consequence: "The process stops, and then starts on the target host. It can still fail over.",
+    off:
+      disabledProcessReason(namespec) ||
+      (!places.length && NOT_RUNNING) ||
+      (!managed.value.has(namespec.split(":")[0] ?? "") &&
+        "the process is not in the rules file") ||
+      (Math.max(places.length, copiesOf(namespec).wanted ?? 0) > 1 &&
+        "the process has several copies"),
+  };
+}
+
 export function processActions(namespec: string, isRequired: boolean): Action[] {
   const params = { namespec };
-  const where = formatList(processes.get(namespec)?.body.addresses ?? []);
-  const wanted = intents.value.get(`process ${namespec}`)?.wanted;
-  const disabled = wanted === "disabled" && "the process is disabled";
+  const where = formatList(placesOf(namespec));
+  const disabled = disabledProcessReason(namespec);
+  const cannotStart = disabled || (!lacksCopy(namespec) && ALREADY_RUNNING);
   const stops = where ? `The process stops on ${where}.` : "The process is not running.";
   const failure = isRequired
     ? ` Because it is required, ${namespec.split(":")[0]} will report a major failure.`
     : "";
-  return about(namespec, [
-    { label: "Start", command: "start_process", params, off: disabled },
+  const actions = about(namespec, [
+    { label: "Start", command: "start_process", params, off: cannotStart },
     {
       label: "Restart",
       command: "restart_process",
       params,
-      off: disabled,
+      off: disabled || (!where && NOT_RUNNING),
       consequence: `${stops} It then starts on a host that its rule allows.`,
     },
     {
       label: "Stop",
       command: "stop_process",
       params,
+      off: !canStop(namespec) && NOT_RUNNING,
       consequence: `${stops} ${STAYS_STOPPED}${failure}`,
+    },
+    moveAction(namespec),
+    {
+      label: "Start here",
+      command: "start_args",
+      params,
+      off:
+        disabled ||
+        (placesOf(namespec).includes(seenBy.value) && `${ALREADY_RUNNING} on ${seenBy.value}`),
+      consequence: `The process starts on ${seenBy.value}, which serves this page, regardless of the rules. This works without a master.${
+        where && ` It also runs on ${where}, so this may cause a conflict.`
+      }`,
     },
     {
       label: "Enable",
@@ -69,6 +165,61 @@ export function processActions(namespec: string, isRequired: boolean): Action[] 
         "The process cannot be started until you enable it. If it is running, it keeps running.",
     },
   ]);
+  return unless(processOff(namespec), actions);
+}
+
+/** The actions of a table row. Each has a preview, as no detail panel explains the process. */
+export function processRowActions(namespec: string): Action[] {
+  return processActions(namespec, false).map((action) =>
+    ["Start", "Restart", "Stop"].includes(action.label)
+      ? { ...action, dryRun: [`plan_${action.label.toLowerCase()}`, { name: namespec }] }
+      : action,
+  );
+}
+
+/** The actions on the copy of a process on one host. */
+export function copyActions(namespec: string, address: string): Action[] {
+  const params = { namespec, address };
+  const onHost = (verb: string): Pick<Action, "command" | "params" | "dryRun"> => ({
+    command: `${verb}_on_host`,
+    params,
+    dryRun: ["plan_on_host", { ...params, action: verb }],
+  });
+  const places = placesOf(namespec);
+  const isHere = places.includes(address);
+  const absent = !isHere && `the process is not running on ${address}`;
+  const cannotStart =
+    disabledProcessReason(namespec) || (!isReachable(address) && `${address} is unreachable`);
+  const { wanted = 0 } = copiesOf(namespec);
+  const isSingle = wanted === 1 && !partlyHeld.value.has(namespec);
+  const isHeld = intents.value.has(`process ${namespec} at ${address}`);
+  const move = moveAction(namespec);
+  const actions = about(`${namespec} on ${address}`, [
+    {
+      label: "Start",
+      ...onHost("start"),
+      off:
+        cannotStart ||
+        (isHere && `${ALREADY_RUNNING} on ${address}`) ||
+        (isSingle && places.length > 0 && `its only copy runs on ${places[0]}; move that copy`),
+    },
+    {
+      label: "Restart",
+      ...onHost("restart"),
+      off: cannotStart || absent,
+      consequence: "This copy stops, and then starts on the same host. Other copies keep running.",
+    },
+    {
+      label: "Stop",
+      ...onHost("stop"),
+      off: (wanted < 2 || isHeld) && absent,
+      consequence: "This copy stops. Other copies keep running.",
+    },
+  ]);
+  return unless(processOff(namespec), [
+    ...actions,
+    { ...move, title: `Move ${namespec}`, off: absent || move.off },
+  ]);
 }
 
 /** An application without a rule has no start sequence, so it is addressed as `group:*`. */
@@ -80,10 +231,20 @@ export function applicationActions(name: string, isManaged: boolean): Action[] {
     params: isManaged ? { name } : { namespec },
     dryRun: [`plan_${verb}`, { name: isManaged ? name : namespec }],
   });
-  return about(name, [
+  void revision.value;
+  const names = members.value.get(name) ?? [];
+  const idle = !names.some((each) => placesOf(each).length) && "the application is not running";
+  const hasFinished = (each: string) => {
+    const body = processes.peek(each)?.body;
+    return body?.statename === "EXITED" && body.expected_exit && !copiesOf(each).wanted;
+  };
+  const isComplete = !idle && names.every((each) => !lacksCopy(each) || hasFinished(each));
+  const actions = about(name, [
     {
       label: "Start",
       ...action("start"),
+      option: onThisHost(),
+      off: isComplete && "the application is already running",
       consequence: "Processes that are already running are not affected.",
     },
     {
@@ -91,16 +252,25 @@ export function applicationActions(name: string, isManaged: boolean): Action[] {
       command: "rolling_restart",
       params: rolling,
       dryRun: ["plan_rolling_restart", rolling],
+      off: idle,
       consequence:
         "The processes restart in batches. If one fails, the remaining batches are not restarted.",
     },
     {
       label: "Restart",
       ...action("restart"),
+      off: idle,
       consequence: "All processes stop before the first one starts again.",
     },
-    { label: "Stop", ...action("stop"), consequence: STAYS_STOPPED },
+    {
+      label: "Stop",
+      ...action("stop"),
+      off: !names.some(canStop) && idle,
+      consequence: STAYS_STOPPED,
+    },
   ]);
+  const off = applications.get(name) ? builtInReason(name) : "no host has this application";
+  return unless(off, actions);
 }
 
 export function hostActions(name: string): Action[] {
@@ -115,6 +285,7 @@ export function hostActions(name: string): Action[] {
       params,
       off: isDrained && "the host is already drained",
       dryRun: ["plan_drain", params],
+      isSerial: true,
       consequence:
         "Managed programs are moved off this host, and none starts on it until you undrain it.",
     },
@@ -136,6 +307,21 @@ export function hostActions(name: string): Action[] {
       consequence:
         "The host rejoins the cluster. A program that runs both there and on another host becomes a conflict.",
     },
+    {
+      label: "Set log level",
+      title: `Set the log level of ${name}`,
+      command: "change_log_level",
+      params: {},
+      field: {
+        param: "level",
+        label: "Level",
+        options: () => ["critical", "error", "warn", "info", "debug"],
+      },
+      off:
+        name !== seenBy.value &&
+        `only the agent that serves this page can be changed; run 'supvisors loglevel' on ${name}`,
+      consequence: "The level applies to the agent's log, until the agent restarts.",
+    },
   ]);
 }
 
@@ -155,6 +341,15 @@ export function clusterActions(): Action[] {
       dryRun: ["plan_stop_all", {}],
       consequence:
         "Every managed application stops, and stays stopped until an operator starts it.",
+    },
+    {
+      label: "Start any matching process",
+      command: "start_any_process",
+      dryRun: ["plan_start_any", {}],
+      field: { param: "pattern", label: "Pattern" },
+      option: onThisHost(),
+      consequence:
+        "Starts the first process that is down, can start, and whose name matches a regular expression.",
     },
     {
       label: "Reload rules",
@@ -178,7 +373,7 @@ export function clusterActions(): Action[] {
 }
 
 /** Label, strategy, and what it does to each conflict. */
-export const CONCILIATIONS = [
+const CONCILIATIONS = [
   ["Keep newest", "SENICIDE", "Keeps the copy that started last and stops the others."],
   ["Keep oldest", "INFANTICIDE", "Keeps the copy that started first and stops the others."],
   ["Restart one", "RESTART", "Stops all copies, then starts one."],

@@ -1,5 +1,6 @@
-// The commands sent from this tab. Each shows its progress and outcome until the user closes it.
+// The commands sent from this tab. Each shows its progress and outcome. A success fades; others stay.
 import { effect, type Signal, signal } from "@preact/signals";
+import { X } from "lucide-preact";
 import { type ApiError, CONNECTION_LOST } from "../api/session";
 import { perform } from "../api/socket";
 import type { Outcome, Plan } from "../api/types";
@@ -9,7 +10,7 @@ import { clusterState, clusterSummary, isJoined } from "../state/cluster";
 import { pieces, type Tone } from "../state/format";
 import type { Action } from "./catalogue";
 
-type Result = [tone: Tone, word: string, detail: string];
+export type Result = [tone: Tone, word: string, detail: string];
 
 interface SentCommand {
   key: number;
@@ -29,7 +30,7 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
   const streamBefore = clusterSummary.value.stream;
   const result = signal<Result>(["busy", "in progress", ""]);
   sentCommands.value = [{ key: ++lastKey, action, place, result }, ...sentCommands.value];
-  result.value = await perform<Outcome>(action.command, action.params).then(answered, refused);
+  result.value = await resultOf(action);
   const [, word, detail] = result.value;
   if (word !== "accepted") return;
   // This command returns as soon as it starts, so watch the cluster state for its completion.
@@ -40,6 +41,10 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
     queueMicrotask(() => stop());
   });
 }
+
+/** Sends a command, and describes its outcome. */
+export const resultOf = ({ command, params }: Action): Promise<Result> =>
+  perform<Outcome>(command, params).then(answered, refused);
 
 function endOf({ command }: Action, streamBefore: string): string | false {
   const { conflicts, plans, stream } = clusterSummary.value;
@@ -83,12 +88,15 @@ function CommandCard({ sent }: { sent: SentCommand }) {
   const plan =
     (tone === "busy" || word === "accepted") &&
     clusterSummary.value.plans.find((each) => isPlanOf(sent.action, each));
-  const close = (event: Event) => {
-    (event.target as Element).closest<HTMLElement>("aside, main")?.focus();
+  const remove = () => {
     sentCommands.value = sentCommands.value.filter((each) => each !== sent);
   };
+  const close = (event: Event) => {
+    (event.target as Element).closest<HTMLElement>("aside, main")?.focus();
+    remove();
+  };
   return (
-    <li class="order">
+    <li class={`order edge-${tone}${word === "done" ? " fades" : ""}`} onAnimationEnd={remove}>
       <div class="scroll" tabIndex={0}>
         <p role="status">
           <b>{sent.action.title}</b> <State name={word} tone={tone} />
@@ -97,11 +105,11 @@ function CommandCard({ sent }: { sent: SentCommand }) {
       </div>
       <button
         type="button"
-        class="small"
+        class="small plain"
         aria-label={`Close: ${sent.action.title}`}
         onClick={close}
       >
-        Close
+        <X />
       </button>
     </li>
   );

@@ -7,7 +7,7 @@ const PING_PERIOD_MS = 1000;
 /** Reconnect after this many periods of silence, as a network failure may not close the socket. */
 const SILENT_PERIODS_MAX = 10;
 const RETRY_MAX_MS = 5000;
-/** The server allows 16 concurrent requests; the rest are reserved for streams and commands. */
+/** The server allows 40 concurrent requests; the rest are reserved for streams and commands. */
 const QUERIES_MAX = 4;
 const UNAUTHORIZED = 4401;
 

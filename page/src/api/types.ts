@@ -48,6 +48,8 @@ export type Facts = ExitFacts & { reason: string };
 export interface ProcessStatus {
   body: ProcessBody;
   facts: Facts | null;
+  /** Unix time of publication, in ms. A snapshot does not have it. */
+  t?: number;
 }
 
 export interface ProcessEvent {
@@ -89,6 +91,24 @@ export interface Intent {
   why: string;
 }
 
+export type HealthStatus = "Healthy" | "Progressing" | "Degraded" | "Down";
+
+export interface ClusterProblem {
+  /** The same for as long as the problem lasts, such as "host_down:alpha". */
+  id: string;
+  /** See docs/health-status.md. New causes may be added. */
+  cause: string;
+  /** "host:NAME", "process:NAMESPEC", "application:NAME" or "". */
+  subject: string;
+  title: string;
+  reason: string;
+  /** Those that are down come first. `address` is the new host of one that has moved. */
+  processes: { namespec: string; has_moved: boolean; address: string; reason: string }[];
+  /** How many processes were left out. */
+  more: number;
+  actions: { label: string; command: string; params: Params }[];
+}
+
 export interface ClusterSummary {
   address: string;
   agent: boolean;
@@ -98,10 +118,18 @@ export interface ClusterSummary {
   rules: string;
   plans: Plan[];
   intents: Intent[];
+  /** The applications that the rules file defines. */
+  managed: string[];
+  /** By namespec. A managed process that is not listed has as many copies as it should. */
+  copies: Record<string, { expected?: number; running?: number }>;
   conflicts: string[];
   fenced: string[];
   absent: string[];
   warnings: string[];
+  cluster_health: HealthStatus;
+  application_health: Record<string, HealthStatus>;
+  /** The worst first. */
+  problems: ClusterProblem[];
 }
 
 export interface Snapshot {
@@ -150,6 +178,18 @@ export interface HistoryEntry {
   failure: boolean;
 }
 
+export type AvailabilityPeriod = Record<
+  `${"start" | "end" | "healthy" | "progressing" | "degraded" | "down" | "stopped" | "unknown"}_ms`,
+  number
+>;
+
+export interface Availability {
+  /** Absent if all the time was stopped or unknown. */
+  percent?: number;
+  total: AvailabilityPeriod;
+  periods: AvailabilityPeriod[];
+}
+
 export interface DryRun {
   orders: { step: number; verb: string; namespec: string; address: string }[];
   down: string[];
@@ -194,6 +234,20 @@ export interface Why {
   transitions: { date_ms: number; address: string; to: string; why: string }[];
 }
 
+export interface ProcessReason {
+  namespec: string;
+  start_sequence: number;
+  required: boolean;
+  wait_exit: boolean;
+  /** Application names and namespecs. */
+  requires: string[];
+  state: string;
+  reason: string;
+  /** The host, process or application that the reason is about, or "". */
+  subject: string;
+  why: string;
+}
+
 export interface HostFacts extends ExitFacts {
   address: string;
   statename: string;
@@ -208,10 +262,12 @@ export interface HostFacts extends ExitFacts {
 /** The result types of the read-only commands. */
 export interface Results {
   why: Why;
+  why_application: ProcessReason[];
   get_process_facts: HostFacts[];
   get_process_rules: Rule[];
   get_application_rules: Rule;
   get_history: HistoryEntry[];
+  get_availability: Availability;
   get_statistics_history: { host: HostSample[]; process: ProcessSample[] };
   [dryRun: `plan_${string}`]: DryRun;
 }

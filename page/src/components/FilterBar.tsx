@@ -1,20 +1,23 @@
 // The filter bar of a view. The filter is stored in the URL, and the bar counts the hidden rows.
+import { Copy, SlidersHorizontal, TriangleAlert } from "lucide-preact";
 import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
 import { applications, hosts, showNotice } from "../state/cluster";
-import type { Filter } from "../state/entries";
+import type { EntryFilter, Filter } from "../state/entries";
 import { formatNumber, pluralize, printable } from "../state/format";
 import { go, linkWith, query } from "../state/route";
 import { Choice } from "./text";
 
-const NO_FILTER: Required<Filter> = {
+const NO_FILTER: Required<EntryFilter> = {
   find: "",
   state: "",
   host: "",
   application: "",
   process: "",
   wrong: "",
+  kind: "",
 };
-const FILTER_KEYS = Object.keys(NO_FILTER) as (keyof Filter)[];
+const FILTER_KEYS = Object.keys(NO_FILTER) as (keyof EntryFilter)[];
 
 /** Returns a text that changes exactly when the filter does. */
 export const filterScope = () => FILTER_KEYS.map((key) => query.value[key] ?? "").join("\n");
@@ -43,7 +46,7 @@ function Key({
 async function copy(rows: unknown[][]): Promise<void> {
   try {
     await navigator.clipboard.writeText(printable(rows.map((row) => row.join("\t")).join("\n")));
-    showNotice(`${pluralize(rows.length, "row")} copied.`);
+    showNotice(`${pluralize(rows.length, "row")} copied.`, true);
   } catch (error) {
     showNotice(`Could not copy to the clipboard: ${error}`);
   }
@@ -72,8 +75,9 @@ export function FilterBar({
   children,
 }: FilterBarProps) {
   const { find = "", wrong, process } = query.value;
+  const [isOpen, setOpen] = useState(false);
   return (
-    <div class="filter" role="search">
+    <div class={isOpen ? "filter" : "filter folded"} role="search">
       <div class="controls">
         <input
           type="search"
@@ -84,6 +88,15 @@ export function FilterBar({
           value={find}
           onInput={(event) => go(linkWith({ find: event.currentTarget.value }), "replaceState")}
         />
+        <button
+          type="button"
+          class="unfold"
+          aria-expanded={isOpen}
+          onClick={() => setOpen(!isOpen)}
+        >
+          <SlidersHorizontal />
+          Filters
+        </button>
         {children}
         <Key name="state" label="State" options={states} />
         {hasPlaces && <Key name="host" label="Host" options={hosts.names.value} />}
@@ -105,9 +118,11 @@ export function FilterBar({
           </a>
         )}
         <button type="button" class="small" aria-pressed={!!wrong} onClick={toggleProblemsOnly}>
+          <TriangleAlert />
           Only problems
         </button>
         <button type="button" class="small" onClick={() => copy(rows())}>
+          <Copy />
           Copy
         </button>
       </div>

@@ -7,7 +7,7 @@ import {
   observeElementRect,
   Virtualizer,
 } from "@tanstack/virtual-core";
-import type { ComponentChildren, FunctionComponent } from "preact";
+import type { ComponentChildren, FunctionComponent, JSX } from "preact";
 import { useId, useLayoutEffect, useMemo, useReducer, useRef, useState } from "preact/hooks";
 import { go, linkToDetail, query, singleKeys } from "../state/route";
 import { useHeldOrder, useHold } from "./held";
@@ -25,9 +25,10 @@ interface GridProps {
   label: string;
   /** The class that gives the columns their widths. */
   kind: string;
-  columns: readonly string[];
+  /** Titles, or elements with the role `columnheader`. */
+  columns: readonly (string | JSX.Element)[];
   keys: readonly string[];
-  Cells: FunctionComponent<{ name: string }>;
+  Cells: FunctionComponent<{ name: string; isCursor?: boolean }>;
   /** Returns the `show` value of the detail panel that a row opens, or "" for none. */
   subjectOf: (key: string) => string;
   /** Changes with the filter. */
@@ -39,8 +40,12 @@ interface GridProps {
    * cursor shows its full text.
    */
   isFeed?: boolean;
-  /** Called with the keys in their displayed order. */
-  onShown?: (keys: readonly string[]) => void;
+  /** Called with the keys in their displayed order, and with those that are rendered. */
+  onShown?: (keys: readonly string[], visible: string[]) => void;
+  /** Called when the user presses Space on a row. */
+  onSpace?: (key: string, withShift: boolean) => void;
+  /** Notes that float above the rows. */
+  children?: ComponentChildren;
 }
 
 export function Cell({ children, title }: { children?: ComponentChildren; title?: string }) {
@@ -97,6 +102,8 @@ export function Grid({
   isTall,
   isFeed,
   onShown,
+  onSpace,
+  children,
 }: GridProps) {
   const id = useId();
 
@@ -110,12 +117,15 @@ export function Grid({
     `${releases} ${scope}`,
     !isFeed,
   );
-  onShown?.(shown);
   const [box, inSight, rowPx] = useWindow(shown.length, (isNarrow) =>
     isTall || isTouch.value || (isFeed && isNarrow) ? 3 : 2,
   );
   const at = useMemo(() => shown.indexOf(cursor), [shown, cursor]);
   const indexes = at < 0 || inSight.includes(at) ? inSight : [...inSight, at].sort((a, b) => a - b);
+  onShown?.(
+    shown,
+    inSight.map((index) => shown[index] ?? ""),
+  );
 
   // Keep the visible rows in place when rows are added or removed above them.
   const before = useRef(shown);
@@ -153,6 +163,8 @@ export function Grid({
     };
     const step = steps[event.key];
     if (event.key === "Enter" && at >= 0 && event.target === element) open(cursor);
+    else if (event.key === " " && onSpace && at >= 0 && event.target === element)
+      onSpace(cursor, event.shiftKey);
     else if (step) {
       const from = at < 0 ? Math.ceil(element.scrollTop / rowPx) - 1 : at;
       const to = Math.max(0, Math.min(shown.length - 1, from + step));
@@ -183,11 +195,15 @@ export function Grid({
         {...handlers}
       >
         <div role="row" aria-rowindex={1}>
-          {columns.map((title) => (
-            <div role="columnheader" key={title}>
-              {title}
-            </div>
-          ))}
+          {columns.map((title) =>
+            typeof title !== "string" ? (
+              title
+            ) : (
+              <div role="columnheader" key={title}>
+                {title}
+              </div>
+            ),
+          )}
         </div>
         <div role="rowgroup" style={{ height: `${shown.length * rowPx}px` }}>
           {indexes.map((index) => {
@@ -203,19 +219,20 @@ export function Grid({
                 style={{ top: `${index * rowPx}px`, "--height": `${rowPx}px` }}
                 onClick={(event) =>
                   isFeed ||
-                  (event.target as Element).closest("a") ||
+                  (event.target as Element).closest("a, button, label") ||
                   getSelection()?.type === "Range"
                     ? setCursor(key)
                     : open(key)
                 }
               >
-                <Cells name={key} />
+                <Cells name={key} isCursor={index === at} />
               </div>
             );
           })}
         </div>
       </div>
       {!shown.length && <p class="empty">{empty}</p>}
+      {children}
       {note && <p class="held">{note}</p>}
     </div>
   );

@@ -68,7 +68,8 @@ export function HeldList({ label, class: kind, items, empty }: HeldListProps) {
     const rows = [...(list.current?.children ?? [])] as HTMLElement[];
     const heights = rows.map((row) => (isHeld ? `${row.getBoundingClientRect().height}px` : ""));
     rows.forEach((row, index) => {
-      row.style.height = heights[index] ?? "";
+      // The last row may grow, because that moves no other row.
+      row.style.height = row.nextSibling ? (heights[index] ?? "") : "";
     });
   }, [isHeld, shown.length]);
   return (

@@ -5,7 +5,6 @@ import { clusterActions } from "../actions/catalogue";
 import { Pairs, State } from "../components/text";
 import { applications, clusterState, clusterSummary, hosts, processes } from "../state/cluster";
 import { formatList, formatNumber } from "../state/format";
-import { ApplicationDetail } from "./ApplicationDetail";
 import { HostDetail } from "./HostDetail";
 import { Panel, Sheet } from "./Panel";
 import { ProcessDetail } from "./ProcessDetail";
@@ -42,7 +41,6 @@ function ClusterDetail() {
 
 const DETAILS = new Map([
   ["host", HostDetail],
-  ["application", ApplicationDetail],
   ["process", ProcessDetail],
 ]);
 

@@ -2,9 +2,10 @@
 import { ActionBar } from "../actions/ActionBar";
 import { hostActions } from "../actions/catalogue";
 import { Pairs, Sentence, State } from "../components/text";
+import { WhatIf } from "../components/WhatIf";
 import { hosts } from "../state/cluster";
 import { size } from "../state/format";
-import { linkTo } from "../state/route";
+import { linkWith } from "../state/route";
 import { HostMarks, useHostPlots } from "../views/Hosts";
 import { ProcessGrid, useProcessNames } from "../views/Processes";
 import { OwnTimeline } from "../views/Timeline";
@@ -23,10 +24,7 @@ function Statistics({ name }: { name: string }) {
   return (
     <Sheet>
       {plots}
-      <p class="quiet">
-        Last ten minutes. The host that serves this page is always sampled. Sampling of other hosts
-        starts when you first view them.
-      </p>
+      <p class="quiet">Last ten minutes. A gap means that no sample was taken.</p>
       {last && (
         <Pairs
           of={{
@@ -50,6 +48,7 @@ function Running({ host }: { host: string }) {
     <ProcessGrid
       label="Processes on this host"
       keys={useProcessNames({ host })}
+      host={host}
       empty="No processes are known to be running on this host."
     />
   );
@@ -68,8 +67,8 @@ export function HostDetail({ name }: { name: string }) {
       }
       about={
         <>
-          <a href={linkTo("what-if", { of: name })}>What if this host fails?</a> · loading{" "}
-          {host?.loading ?? 0} %
+          <a href={linkWith({ tab: "what if", case: "loss" })}>What if this host fails?</a> ·
+          loading {host?.loading ?? 0} %
         </>
       }
       actions={
@@ -82,6 +81,7 @@ export function HostDetail({ name }: { name: string }) {
       tabs={{
         Processes: <Running host={name} />,
         Statistics: <Statistics name={name} />,
+        "What if": <WhatIf kind="host" name={name} />,
         Timeline: <OwnTimeline filter={{ host: name }} />,
       }}
     />

@@ -1,4 +1,5 @@
 // The layout of every detail panel: name, state, actions and tabs.
+import { X } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import type { Rule } from "../api/types";
 import { Pairs } from "../components/text";
@@ -24,8 +25,8 @@ export function Panel({ kind, name, state, about, actions, tabs }: PanelProps) {
           <h2>
             <small>{kind}</small> <bdi>{name}</bdi>
           </h2>
-          <a class="button small" href={linkToDetail("")}>
-            Close
+          <a class="button plain" href={linkToDetail("")} aria-label="Close" title="Close (Esc)">
+            <X />
           </a>
         </div>
         <p>{state}</p>

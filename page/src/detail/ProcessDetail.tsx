@@ -1,7 +1,7 @@
 // The detail panel of a process. The first tab explains its state and shows its output.
 import { useMemo } from "preact/hooks";
 import { ActionBar } from "../actions/ActionBar";
-import { builtInReason, processActions } from "../actions/catalogue";
+import { processActions } from "../actions/catalogue";
 import { serverNowMs } from "../api/socket";
 import type { ProcessSample, Why } from "../api/types";
 import { type Measure, Sparkline } from "../components/plots";
@@ -13,6 +13,7 @@ import { go, linkWith, query } from "../state/route";
 import { percent } from "../views/Hosts";
 import { ProcessMarks, ProcessState, placesText } from "../views/Processes";
 import { OwnTimeline } from "../views/Timeline";
+import { Copies } from "./Copies";
 import { Panel, RuleText, Sheet } from "./Panel";
 import { Tail } from "./Tail";
 
@@ -151,9 +152,7 @@ function Statistics({ namespec, places }: { namespec: string; places: string[] }
           ))
         }
       </Answered>
-      <p class="quiet">
-        Last ten minutes, including child processes. Sampling starts when you first open this tab.
-      </p>
+      <p class="quiet">Last ten minutes, including child processes.</p>
     </Sheet>
   );
 }
@@ -181,7 +180,6 @@ export function ProcessDetail({ name }: { name: string }) {
         <ActionBar
           place={`process:${name}`}
           actions={processActions(name, !!why.value?.rule.required)}
-          off={process ? builtInReason(name) : "no host has this process"}
         />
       }
       tabs={{
@@ -194,6 +192,7 @@ export function ProcessDetail({ name }: { name: string }) {
           </>
         ),
         Tail: <Tail namespec={name} />,
+        Copies: <Copies namespec={name} />,
         Details: <Facts namespec={name} />,
         Rules: (
           <Sheet>

@@ -27,10 +27,15 @@ const EMPTY_SUMMARY: ClusterSummary = {
   rules: "",
   plans: [],
   intents: [],
+  managed: [],
+  copies: {},
   conflicts: [],
   fenced: [],
   absent: [],
   warnings: [],
+  cluster_health: "Down",
+  application_health: {},
+  problems: [],
 };
 
 export const hosts = new Table<AddressBody>();
@@ -49,7 +54,7 @@ export const entryListeners = new Set<(entries: Entry[]) => void>();
 /** Why the server is reachable but provides no stream, or "". */
 export const streamProblem = signal("");
 /** A message about the UI itself, shown until the user closes it or follows a link. */
-export const notice = signal<{ text: string; atMs: number } | null>(null);
+export const notice = signal<{ text: string; atMs: number; isSuccess: boolean } | null>(null);
 /** The last time at which the data was known to be current, on the browser's clock. */
 export const freshMs = signal(0);
 
@@ -75,8 +80,9 @@ export const freshness = computed(() => {
     : "live";
 });
 
-export function showNotice(text: string): void {
-  notice.value = { text, atMs: serverNowMs() };
+/** Shows a message in the header. A message of success fades after a few seconds. */
+export function showNotice(text: string, isSuccess = false): void {
+  notice.value = { text, atMs: serverNowMs(), isSuccess };
 }
 
 export const namespecOf = ({

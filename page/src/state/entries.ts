@@ -102,7 +102,7 @@ export function entryTest({
 }: EntryFilter): (entry: Entry) => boolean {
   const finds = searchMatcher(find);
   return (entry) => {
-    if (kind) return entry.kind === kind;
+    if (kind && entry.kind !== kind) return false;
     if (entry.kind === "gap") return true;
     if ((wrong && entry.tone !== "bad") || (state && !entry.what.endsWith(state))) return false;
     const text = () => `${entry.who} ${entry.what} ${entry.host} ${entry.why}`;

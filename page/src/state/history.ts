@@ -19,7 +19,7 @@ import {
 import { repeat } from "./query";
 
 const PAGE_ENTRIES = 4000;
-/** The agent's limit of the same name. A response of this length lacks older entries. */
+/** The agent's limit of the same name. It applies to lost processes and other entries separately. */
 const HISTORY_ENTRIES_MAX = 5000;
 const HISTORY_PERIOD_MS = 2000;
 /** History requests overlap by this much, because the agent counts back from its own time. */
@@ -148,7 +148,12 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
           );
           history.completeMs = Math.max(
             past.completeMs,
-            historyEntries.at(-HISTORY_ENTRIES_MAX)?.dateMs ?? 0,
+            ...[true, false].map(
+              (isProcess) =>
+                historyEntries
+                  .filter(({ kind }) => (kind === "process") === isProcess)
+                  .at(-HISTORY_ENTRIES_MAX)?.dateMs ?? 0,
+            ),
           );
           add([...past.entries, ...recentEntries]);
           isRead = true;

@@ -5,25 +5,39 @@ import { stored } from "../api/stored";
 import { notice, showNotice } from "./cluster";
 import type { Filter } from "./entries";
 
-/** Each view with its title, and its key after `g`. */
+/** Each view with its title, and its key after `g` if it has one. */
 export const VIEWS = {
   overview: ["Overview", "o"],
   hosts: ["Hosts", "h"],
   applications: ["Applications", "a"],
   processes: ["Processes", "p"],
   timeline: ["Timeline", "t"],
-  plans: ["Plans", "l"],
-  conflicts: ["Conflicts", "c"],
-  "what-if": ["What if", "i"],
   settings: ["Settings", "s"],
+  logs: ["Logs", ""],
+  application: ["Application", ""],
+  api: ["HTTP API", ""],
 } as const;
+
+/** The views in the tab bar. */
+export const TABS = ["overview", "hosts", "applications", "processes", "timeline"] as const;
+
+/** Where the content of former views is now, so that bookmarks keep working. */
+const MOVED = new Map<string, View>([
+  ["plans", "timeline"],
+  ["conflicts", "overview"],
+  ["what-if", "hosts"],
+]);
 
 export type View = keyof typeof VIEWS;
 export type Kind = "host" | "application" | "process";
 
 /** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
-export type Query = Filter &
-  Partial<Record<"show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>>;
+export type Query = Filter & { name?: string; section?: string; group?: string } & Partial<
+    Record<
+      "by" | "sort" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
+      string
+    >
+  >;
 
 export const look = stored("look");
 export const zone = stored("zone");
@@ -33,11 +47,16 @@ const hash = signal("");
 
 export const view = computed(() => {
   const name = hash.value.slice(2).split("?")[0] ?? "";
-  return (Object.hasOwn(VIEWS, name) ? name : "overview") as View;
+  return (Object.hasOwn(VIEWS, name) ? name : (MOVED.get(name) ?? "overview")) as View;
 });
 
 export const query = computed<Query>(() =>
   Object.fromEntries(new URLSearchParams(hash.value.replace(/^[^?]*/, ""))),
+);
+
+/** Identifies the current view as the `place` of its action buttons. */
+export const viewPlace = computed(() =>
+  view.value === "application" ? `application:${query.value.name}` : view.value,
 );
 
 /** Returns the link of a view; empty keys are left out. */
@@ -49,9 +68,11 @@ export function linkTo(to: View, keys: Query = {}): string {
 /** Returns the link to the current view with some query keys changed. */
 export const linkWith = (keys: Query) => linkTo(view.value, { ...query.value, ...keys });
 
-/** Returns the link that opens an object's detail panel; "" closes the panel. */
+/** Returns the link to an object's detail panel, or to an application's view; "" closes the panel. */
 export const linkToDetail = (show: string, tab = "") =>
-  linkWith({ show, tab, channel: "", on: "" });
+  show.startsWith("application:")
+    ? linkTo("application", { name: show.slice("application:".length) })
+    : linkWith({ show, tab, channel: "", on: "" });
 
 /** Navigates to a link. Typing uses replaceState, so that Back does not undo single letters. */
 export function go(link: string, how: "pushState" | "replaceState" = "pushState"): void {

@@ -2,38 +2,9 @@
 import { expect, test } from "vitest";
 import { type Entry, entryOfGap, entryOfHistory, entryTest, readNewest } from "./entries";
 import { dateText, worstHealth } from "./format";
-import { LINES_MAX, OutputLines } from "./output";
-
-const piece = (text: string, offset = 1, file = "1@a") => ({
-  address: "a",
-  text,
-  offset,
-  file,
-  more: false,
-  gap: false,
-});
 
 const historyEntry = (date_ms: number, why = "") =>
   entryOfHistory({ date_ms, kind: "plan", who: "", what: "", why, failure: false });
-
-test("joins a line across chunks, and notes a rotation after the rest of the old file", () => {
-  const output = new OutputLines();
-  for (const each of [piece("o"), piece("ne\r\n\ntwo\n", 0, "2@a"), piece("three", 5, "2@a")])
-    output.apply(each);
-  expect(output.lines.map((line) => line.text)).toEqual([
-    "one",
-    "",
-    "two",
-    "the log was rotated",
-    "three",
-  ]);
-});
-
-test("a tail drops its oldest lines and flags that", () => {
-  const output = new OutputLines();
-  output.apply(piece("x\n".repeat(LINES_MAX + 1)));
-  expect([output.lines.length, output.hasEarlier]).toEqual([LINES_MAX, true]);
-});
 
 test.each([
   ["a quiet cluster", (n: number) => n * 100_000, 70],

@@ -99,11 +99,11 @@ const subjectOf = (sentence: string) =>
   sentence.replace(/^the \w+ (of|on) /, "").split(/:? /, 1)[0] ?? "";
 
 /**
- * The messages of the "Problems" box, by a key that is stable while the durations in them change.
+ * What is wrong with each host, application and process, for the "Only problems" filter.
  *
  * They are the warnings of `supvisors status`, plus failed states that no warning mentions yet.
  */
-export const problems = computed(() => {
+const problems = computed(() => {
   const { warnings, absent } = clusterSummary.value;
   const warned = new Set(warnings.map(subjectOf));
   const found = new Map<string, string>();

@@ -1,11 +1,18 @@
-// Applications, those with a failure first.
+// The table of applications, the least healthy first.
+
+import { applicationActions } from "../actions/catalogue";
+import { AvailabilityBar } from "../components/Availability";
+import { DataTable, type TableSpec } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
-import { Cell, Grid } from "../components/Grid";
+import { copiesColumn, usageColumns } from "../components/figures";
+import { HealthBadge } from "../components/HealthBadge";
 import { progressText } from "../components/plans";
 import { Name, State } from "../components/text";
 import { applications, clusterSummary } from "../state/cluster";
+import { copiesIn, managed, members } from "../state/copies";
 import { query } from "../state/route";
-import { failureText, filteredNames, namesWithProblems, processCounts } from "../state/summary";
+import { failureText, filteredNames, processCounts } from "../state/summary";
+import { hostsOf, processMeter } from "../state/usage";
 
 const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
 
@@ -29,42 +36,58 @@ export function planText(name: string): string {
   return plan ? progressText(plan) : "";
 }
 
-function ApplicationCells({ name }: { name: string }) {
-  const counts = processCounts.value.byApplication.get(name);
-  const plan = planText(name);
-  return (
-    <>
-      <Cell title={name}>
-        <Name kind="application" name={name} inGrid />
-      </Cell>
-      <Cell>
-        <State name={applications.get(name)?.statename ?? "removed"} />
-      </Cell>
-      <Cell>
-        {counts &&
-          `${counts.running} of ${counts.all}${counts.done ? `, ${counts.done} done` : ""}`}
-      </Cell>
-      <Cell>
-        <Failure name={name} />
-      </Cell>
-      <Cell title={plan}>{plan}</Cell>
-    </>
-  );
-}
+const WORST_FIRST = ["Down", "Degraded", "Progressing", "Healthy"];
+
+const healthOf = (name: string) => clusterSummary.value.application_health[name];
+const processesOf = (name: string) => members.value.get(name) ?? [];
+
+const TABLE: TableSpec = {
+  kind: "application-table",
+  nouns: ["application", "applications"],
+  sort: "health",
+  columns: [
+    {
+      id: "name",
+      title: "Name",
+      cell: (name) => <Name kind="application" name={name} inGrid />,
+      tooltip: (name) => name,
+    },
+    {
+      id: "health",
+      title: "Health",
+      cell: (name) => <HealthBadge status={healthOf(name)} />,
+      rank: (name) => WORST_FIRST.indexOf(healthOf(name) ?? "Healthy"),
+    },
+    {
+      id: "state",
+      title: "State",
+      // Without colour: a RUNNING application can be down.
+      cell: (name) => applications.get(name)?.statename ?? "removed",
+      rank: (name) => applications.peek(name)?.statename,
+    },
+    copiesColumn(copiesIn),
+    ...usageColumns((name) => [processesOf(name)]),
+    { id: "availability", title: "Last 24 hours", cell: (name) => <AvailabilityBar name={name} /> },
+    { id: "failure", title: "Failure", cell: (name) => <Failure name={name} /> },
+    { id: "plan", title: "In progress", cell: planText, tooltip: planText },
+  ],
+  subjectOf: (name) => `application:${name}`,
+  actionsOf: (name) => applicationActions(name, managed.value.has(name)),
+  rowActions: ["Start", "Restart", "Stop"],
+  bulkActions: ["Start", "Rolling restart", "Restart", "Stop"],
+  meter: processMeter,
+  hostsOf: (name) => hostsOf(processesOf(name)),
+};
 
 export function ApplicationGrid({ names }: { names: string[] }) {
-  const problemNames = namesWithProblems.value;
-  const keys = [...names].sort((a, b) => +problemNames.has(b) - +problemNames.has(a));
   return (
-    <Grid
+    <DataTable
+      spec={TABLE}
       label="Applications"
-      kind="applications"
-      columns={["Name", "State", "Running", "Failure", "In progress"]}
-      keys={keys}
-      Cells={ApplicationCells}
-      subjectOf={(name) => `application:${name}`}
+      keys={names}
       scope={filterScope()}
       empty="No applications match the filter."
+      isMain
     />
   );
 }

@@ -1,17 +1,21 @@
-// Hosts as table rows, as cards, and as tiles for a large cluster.
-import { useComputed } from "@preact/signals";
+// The table of hosts.
+import type { ComponentChildren } from "preact";
 import { useMemo } from "preact/hooks";
+import { hostActions } from "../actions/catalogue";
 import { serverNowMs } from "../api/socket";
 import type { HostSample } from "../api/types";
+import { type Column, DataTable, type TableSpec } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
-import { Cell, Grid } from "../components/Grid";
+import { UNKNOWN } from "../components/figures";
 import { type Measure, Sparkline } from "../components/plots";
 import { Age, Name, State } from "../components/text";
 import { clockAheadMs, clusterSummary, hosts, master } from "../state/cluster";
-import { pluralize, SHAPES, size, toneOf } from "../state/format";
+import { isReachable } from "../state/copies";
+import { size } from "../state/format";
 import { useQuery } from "../state/query";
-import { linkToDetail, query } from "../state/route";
+import { query } from "../state/route";
 import { filteredNames, intents, processCounts } from "../state/summary";
+import { hostMeter } from "../state/usage";
 
 const STATES = ["RUNNING", "SILENT", "CHECKING", "ISOLATING", "ISOLATED", "UNKNOWN"];
 
@@ -86,73 +90,97 @@ export function HostMarks({ name }: { name: string }) {
   );
 }
 
-function HostCells({ name }: { name: string }) {
-  const host = hosts.get(name);
-  const { plots, problem } = useHostPlots(name);
-  return (
-    <>
-      <Cell title={name}>
-        <Name kind="host" name={name} inGrid />
-      </Cell>
-      <Cell>
-        <State name={host?.statename ?? "UNKNOWN"} />
-      </Cell>
-      <Cell>
-        <HostMarks name={name} />
-      </Cell>
-      <Cell>{host?.loading} %</Cell>
-      <Cell>{processCounts.value.byHost.get(name) ?? 0}</Cell>
-      {plots.map((plot) => (
-        <Cell key={plot.key} title={problem}>
-          {plot}
-        </Cell>
-      ))}
-    </>
-  );
+/** A column with a figure of the host. `needs` is the key that the host reports if it lacks it. */
+function measured(
+  title: string,
+  needs: string,
+  of: (sample: HostSample) => number,
+  show: (value: number) => ComponentChildren,
+): Column {
+  const figure = (name: string, age: "last" | "recent") => {
+    const sample = hostMeter[age](name)?.value;
+    return sample && !sample.unavailable.includes(needs) ? of(sample) : undefined;
+  };
+  return {
+    id: title.toLowerCase(),
+    title,
+    isNumber: true,
+    isMeasured: true,
+    cell: (name) => {
+      const value = figure(name, "recent");
+      return value === undefined ? UNKNOWN : show(value);
+    },
+    tooltip: (name) => hostMeter.last(name)?.problem,
+    rank: (name) => figure(name, "last"),
+  };
 }
 
-export function HostCard({ name }: { name: string }) {
-  const count = processCounts.value.byHost.get(name) ?? 0;
-  const running = pluralize(count, "process", "processes");
-  const { statename = "UNKNOWN", loading = 0 } = hosts.get(name) ?? {};
-  const { plots, problem } = useHostPlots(name);
-  return (
-    <div class={`card edge-${toneOf(statename)}`}>
-      <p class="line">
-        <Name kind="host" name={name} />
-        <State name={statename} />
-      </p>
-      <p>
-        <HostMarks name={name} />
-      </p>
-      <p class="quiet">
-        {statename === "RUNNING"
-          ? `${running} · loading ${loading} %`
-          : count
-            ? `${running}, last known`
-            : "no known processes"}
-      </p>
-      <div title={problem}>{plots}</div>
-    </div>
-  );
-}
+const gauge = (value: number) => (
+  <>
+    <span class={value < 90 ? "gauge" : "gauge full"}>
+      <span style={{ width: `${value}%` }} />
+    </span>
+    {value.toFixed(0)} %
+  </>
+);
 
-export function HostTile({ name }: { name: string }) {
-  const state = useComputed(() => hosts.get(name)?.statename ?? "UNKNOWN").value;
-  const label = `${name} ${state}${name === master.value ? ", master" : ""}`;
-  const tone = toneOf(state);
-  return (
-    <a
-      class={`tile ${tone}`}
-      href={linkToDetail(`host:${name}`)}
-      title={label}
-      aria-label={label}
-      tabIndex={-1}
-    >
-      {name === master.value && tone === "good" ? "★" : SHAPES[tone]}
-    </a>
-  );
-}
+/** Returns how many processes run on a host. Those on an unreachable host do not count. */
+const runningOn = (name: string) =>
+  isReachable(name) ? (processCounts.value.byHost.get(name) ?? 0) : undefined;
+
+const TABLE: TableSpec = {
+  kind: "host-table",
+  nouns: ["host", "hosts"],
+  sort: "name",
+  columns: [
+    {
+      id: "name",
+      title: "Name",
+      cell: (name) => <Name kind="host" name={name} inGrid />,
+      tooltip: (name) => name,
+    },
+    {
+      id: "state",
+      title: "State",
+      cell: (name) => <State name={hosts.get(name)?.statename ?? "UNKNOWN"} />,
+      rank: (name) => `${+isReachable(name)} ${hosts.peek(name)?.statename}`,
+    },
+    { id: "notes", title: "Notes", cell: (name) => <HostMarks name={name} /> },
+    {
+      id: "loading",
+      title: "Loading",
+      isNumber: true,
+      cell: (name) => `${hosts.get(name)?.loading ?? 0} %`,
+      rank: (name) => hosts.peek(name)?.loading,
+    },
+    {
+      id: "count",
+      title: "Processes",
+      isNumber: true,
+      cell: (name) => runningOn(name) ?? UNKNOWN,
+      rank: runningOn,
+    },
+    measured("CPU", "cpu_percent", (sample) => sample.cpu_percent, gauge),
+    measured(
+      "Memory",
+      "memory_used_bytes",
+      (sample) => (100 * sample.memory_used_bytes) / sample.memory_total_bytes,
+      gauge,
+    ),
+    measured(
+      "Network",
+      "network_sent_bytes_per_s",
+      (sample) => sample.network_received_bytes_per_s + sample.network_sent_bytes_per_s,
+      (value) => `${size(value)}/s`,
+    ),
+  ],
+  subjectOf: (name) => `host:${name}`,
+  actionsOf: hostActions,
+  rowActions: ["Drain", "Undrain"],
+  bulkActions: ["Drain", "Undrain"],
+  meter: hostMeter,
+  hostsOf: (name) => [name],
+};
 
 export function Hosts() {
   const keys = filteredNames(hosts, query.value);
@@ -164,16 +192,13 @@ export function Hosts() {
         all={hosts.names.value.length}
         rows={() => keys.map((name) => [name, hosts.peek(name)?.statename])}
       />
-      <Grid
+      <DataTable
+        spec={TABLE}
         label="Hosts"
-        kind="hosts"
-        isTall
-        columns={["Name", "State", "Notes", "Loading", "Processes", "CPU", "Memory", "Network"]}
         keys={keys}
-        Cells={HostCells}
-        subjectOf={(name) => `host:${name}`}
         scope={filterScope()}
         empty="No hosts match the filter."
+        isMain
       />
     </section>
   );

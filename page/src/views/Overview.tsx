@@ -1,82 +1,81 @@
-// The default view. Its four boxes have fixed positions, so an update in one does not move another.
-import { HeldList } from "../components/held";
-import { Sentence, State } from "../components/text";
-import { applications, freshness, hosts } from "../state/cluster";
+// The default view. Its boxes have fixed positions, so an update in one does not move another.
+
+import { builtInReason } from "../actions/catalogue";
+import { HealthBadge } from "../components/HealthBadge";
+import { clusterSummary, freshness, hosts } from "../state/cluster";
 import { formatNumber } from "../state/format";
 import { useHistory } from "../state/history";
 import { linkTo } from "../state/route";
-import { problems } from "../state/summary";
-import { ApplicationGrid } from "./Applications";
-import { HostCard, HostTile } from "./Hosts";
+import { hostsDown } from "../state/summary";
+import { ClusterMap } from "./overview/ClusterMap";
+import { Problems } from "./overview/Problems";
 import { EntryGrid, HOUR_MS } from "./Timeline";
+import "./Overview.css";
 
-const CARDS_MAX = 12;
-const PROBLEMS_MAX = 50;
-
-function Problems() {
-  const all = [...problems.value];
-  const items = new Map(
-    all.slice(0, PROBLEMS_MAX).map(([key, text]) => [key, <Sentence text={text} />]),
+function Share(props: { good: number; all: number; label: string; to: "hosts" | "applications" }) {
+  const { good, all, label, to } = props;
+  return (
+    <a href={linkTo(to, { wrong: good < all ? "1" : "" })}>
+      <b>
+        {formatNumber(good)} of {formatNumber(all)}
+      </b>{" "}
+      {label}
+    </a>
   );
-  if (all.length > PROBLEMS_MAX) {
-    items.set(
-      "",
-      <>
-        {formatNumber(all.length - PROBLEMS_MAX)} more: see the{" "}
-        <a href={linkTo("hosts", { wrong: "1" })}>hosts</a> and the{" "}
-        <a href={linkTo("processes", { wrong: "1" })}>processes</a>
-      </>,
-    );
-  }
-  const empty =
-    freshness.value === "live" ? (
-      <State name="No problems" tone="good" />
-    ) : (
-      <State name="Unknown until the connection is live again" tone="unknown" />
-    );
-  return <HeldList label="Problems" class="troubles" items={items} empty={empty} />;
+}
+
+function Health() {
+  const { cluster_health, application_health } = clusterSummary.value;
+  const isLive = freshness.value === "live";
+  const count = hosts.names.value.length;
+  const statuses = Object.entries(application_health).filter(
+    ([name, status]) => status !== "Healthy" || !builtInReason(name),
+  );
+  return (
+    <section
+      class={`cluster-health ${isLive ? `health-${cluster_health.toLowerCase()}` : ""}`}
+      aria-label="Cluster health"
+    >
+      <div>
+        <h2>{isLive ? "Cluster health" : "Last known health"}</h2>
+        <HealthBadge status={cluster_health} />
+      </div>
+      <p>
+        <Share good={count - hostsDown.value.length} all={count} label="hosts up" to="hosts" />
+        <Share
+          good={statuses.filter(([, status]) => status === "Healthy").length}
+          all={statuses.length}
+          label="applications healthy"
+          to="applications"
+        />
+      </p>
+    </section>
+  );
 }
 
 function RecentEvents() {
   return (
-    <EntryGrid
-      label="Recent events"
-      history={useHistory({ spanMs: 8 * HOUR_MS }, {}, 50)}
-      empty="No events in the last 8 hours."
-    />
+    <section class="box recent-events">
+      <div class="box-head">
+        <h2>Recent events</h2>
+        <a href={linkTo("timeline")}>Open the timeline</a>
+      </div>
+      <EntryGrid
+        label="Recent events"
+        history={useHistory({ spanMs: 8 * HOUR_MS }, {}, 50)}
+        empty="No events in the last 8 hours."
+      />
+    </section>
   );
 }
 
 export function Overview() {
-  const names = hosts.names.value;
-  const Host = names.length > CARDS_MAX ? HostTile : HostCard;
   return (
     <div class="overview">
-      <section class="box">
-        <h2>Problems</h2>
-        <Problems />
-      </section>
-      <section class="box">
-        <h2>Hosts</h2>
-        <div
-          class={`scroll ${Host === HostTile ? "tiles" : "cards"}`}
-          tabIndex={0}
-          role="group"
-          aria-label="Hosts"
-        >
-          {names.map((name) => (
-            <Host key={name} name={name} />
-          ))}
-        </div>
-      </section>
-      <section class="box">
-        <h2>Applications</h2>
-        <ApplicationGrid names={applications.names.value} />
-      </section>
-      <section class="box">
-        <h2>Recent events</h2>
-        <RecentEvents />
-      </section>
+      <Health />
+      <Problems />
+      <ClusterMap />
+      <RecentEvents />
     </div>
   );
 }

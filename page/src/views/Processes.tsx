@@ -1,14 +1,18 @@
-// Processes, by name.
+// The table of processes.
 import { useMemo } from "preact/hooks";
+import { processRowActions } from "../actions/catalogue";
 import type { ProcessBody } from "../api/types";
+import { DataTable, type TableSpec } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
-import { Cell, Grid } from "../components/Grid";
+import { copiesColumn, UNKNOWN, usageColumns } from "../components/figures";
 import { Age, Name, State } from "../components/text";
 import { clockAheadMs, clusterSummary, hosts, processes, revision } from "../state/cluster";
+import { copiesOf, isReachable as isReachableNow } from "../state/copies";
 import { type Filter, searchMatcher } from "../state/entries";
-import { exitText, formatList, PROCESS_STATES } from "../state/format";
+import { exitText, formatList, PROCESS_STATES, type Tone } from "../state/format";
 import { query } from "../state/route";
 import { intents, namesWithProblems, reasonOf, stateOf } from "../state/summary";
+import { hostsOf, processMeter } from "../state/usage";
 
 export const STATES = Object.values(PROCESS_STATES);
 
@@ -46,37 +50,94 @@ export function ProcessMarks({ name }: { name: string }) {
   );
 }
 
-function ProcessCells({ name }: { name: string }) {
+const bodyOf = (name: string) => processes.get(name)?.body;
+const reasonText = (name: string) => {
   const process = processes.get(name);
-  const body = process?.body;
-  const places = placesText(body);
-  const reason = process && reasonOf(process);
-  return (
-    <>
-      <Cell title={name}>
-        <Name kind="process" name={name} inGrid />
-      </Cell>
-      <Cell>
-        <ProcessState body={body} />
-      </Cell>
-      <Cell title={places}>{places || "—"}</Cell>
-      <Cell>
-        <Age
-          dateMs={
-            body?.last_event_time
-              ? body.last_event_time * 1000 - clockAheadMs(body.addresses[0])
-              : 0
-          }
-        />
-      </Cell>
-      <Cell>{process?.facts?.restarts}</Cell>
-      <Cell>{exitText(process?.facts ?? null) || null}</Cell>
-      <Cell title={reason}>
-        <ProcessMarks name={name} />
-        {reason}
-      </Cell>
-    </>
-  );
+  return process && reasonOf(process);
+};
+
+/** Returns when a process last changed state, on the server's clock; 0 for never. */
+function changedMs(body: ProcessBody | undefined): number {
+  return body?.last_event_time ? body.last_event_time * 1000 - clockAheadMs(body.addresses[0]) : 0;
+}
+
+const WORST_FIRST: Tone[] = ["bad", "unknown", "busy", "good", "rest"];
+
+function stateRank(name: string): string | undefined {
+  const body = processes.peek(name)?.body;
+  if (!body) return undefined;
+  const isLost = body.addresses.length > 0 && !body.addresses.some(isReachableNow);
+  const { tone } = isLost ? { tone: "unknown" as const } : stateOf(body);
+  return `${WORST_FIRST.indexOf(tone)} ${body.statename}`;
+}
+
+/** With a `host`, CPU and memory are those of the copies on that host. */
+function processTable(host: string | undefined): TableSpec {
+  return {
+    kind: "process-table",
+    nouns: ["process", "processes"],
+    sort: "name",
+    columns: [
+      {
+        id: "name",
+        title: "Name",
+        cell: (name) => <Name kind="process" name={name} inGrid />,
+        tooltip: (name) => name,
+      },
+      {
+        id: "state",
+        title: "State",
+        cell: (name) => <ProcessState body={bodyOf(name)} />,
+        rank: stateRank,
+      },
+      {
+        id: "hosts",
+        title: "Hosts",
+        cell: (name) => placesText(bodyOf(name)) || UNKNOWN,
+        tooltip: (name) => placesText(bodyOf(name)),
+        rank: (name) => processes.peek(name)?.body.addresses[0],
+      },
+      copiesColumn(copiesOf),
+      ...usageColumns((name) => [[name], host]),
+      {
+        id: "since",
+        title: "Since",
+        isNumber: true,
+        cell: (name) => <Age dateMs={changedMs(bodyOf(name))} />,
+        rank: (name) => -changedMs(processes.peek(name)?.body) || undefined,
+      },
+      {
+        id: "restarts",
+        title: "Restarts",
+        isNumber: true,
+        cell: (name) => processes.get(name)?.facts?.restarts,
+        rank: (name) => processes.peek(name)?.facts?.restarts,
+      },
+      {
+        id: "exit",
+        title: "Last exit",
+        cell: (name) => exitText(processes.get(name)?.facts ?? null),
+        rank: (name) => exitText(processes.peek(name)?.facts ?? null) || undefined,
+      },
+      {
+        id: "reason",
+        title: "Reason",
+        cell: (name) => (
+          <>
+            <ProcessMarks name={name} />
+            {reasonText(name)}
+          </>
+        ),
+        tooltip: reasonText,
+      },
+    ],
+    subjectOf: (name) => `process:${name}`,
+    actionsOf: processRowActions,
+    rowActions: ["Start", "Restart", "Stop"],
+    bulkActions: ["Start", "Restart", "Stop", "Enable", "Disable"],
+    meter: processMeter,
+    hostsOf: (name) => hostsOf([name], host),
+  };
 }
 
 /** Returns the names of the processes that pass a filter. */
@@ -102,21 +163,18 @@ export function useProcessNames({ find, state, host, application, wrong }: Filte
   });
 }
 
-export function ProcessGrid(props: {
+export function ProcessGrid({
+  host,
+  ...props
+}: {
   label: string;
   keys: string[];
   scope?: string;
   empty: string;
+  host?: string;
+  isMain?: boolean;
 }) {
-  return (
-    <Grid
-      kind="processes"
-      columns={["Name", "State", "Hosts", "Since", "Restarts", "Last exit", "Reason"]}
-      Cells={ProcessCells}
-      subjectOf={(name) => `process:${name}`}
-      {...props}
-    />
-  );
+  return <DataTable spec={useMemo(() => processTable(host), [host])} {...props} />;
 }
 
 export function Processes() {
@@ -137,6 +195,8 @@ export function Processes() {
       <ProcessGrid
         label="Processes"
         keys={keys}
+        host={query.value.host}
+        isMain
         scope={filterScope()}
         empty="No processes match the filter."
       />

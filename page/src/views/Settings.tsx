@@ -1,11 +1,13 @@
 // Theme, time zone, shortcuts and the token, all stored in this browser.
 import type { Signal } from "@preact/signals";
+import { Info, Keyboard, KeyRound, Palette } from "lucide-preact";
 import { useState } from "preact/hooks";
 import { signIn, signOut, token } from "../api/session";
 import { caller, phase } from "../api/socket";
 import { Choice } from "../components/text";
 import { isKeyListOpen } from "../keys";
 import { look, singleKeys, zone } from "../state/route";
+import "./Settings.css";
 
 function SignIn() {
   const [secret, setSecret] = useState("");
@@ -17,13 +19,15 @@ function SignIn() {
   };
   return (
     <form
-      class="prose"
       onSubmit={(event) => {
         event.preventDefault();
         attempt(signIn(secret.trim()));
       }}
     >
-      <h2>Sign in</h2>
+      <h2>
+        <KeyRound />
+        Sign in
+      </h2>
       <p>
         {phase.value === "locked"
           ? "This server requires you to sign in."
@@ -33,7 +37,7 @@ function SignIn() {
               </>
             )}
       </p>
-      <p>
+      <p class="quiet">
         Run <code>supvisors page</code> on this host to get a sign-in link. To stay signed in when
         the server restarts, enter a token from{" "}
         <code>supvisors tokens add NAME --role operate</code> instead.
@@ -49,7 +53,9 @@ function SignIn() {
             onInput={(event) => setSecret(event.currentTarget.value)}
           />
         </label>
-        <button type="submit">Sign in</button>
+        <button type="submit" class="primary">
+          Sign in
+        </button>
         {token.value && (
           <button type="button" onClick={() => attempt(signOut())}>
             Sign out
@@ -73,12 +79,22 @@ const bound = (setting: Signal<string>) => ({
 });
 
 export function Settings() {
-  return (
-    <section class="box">
-      <div class="scroll padded prose">
+  if (phase.value === "locked")
+    return (
+      <div class="settings locked">
+        <b class="logo">Supvisors</b>
         <SignIn />
-        <h2>Display</h2>
-        <div class="controls roomy">
+      </div>
+    );
+  return (
+    <div class="settings">
+      <SignIn />
+      <section>
+        <h2>
+          <Palette />
+          Display
+        </h2>
+        <div class="controls">
           <Choice
             label="Theme"
             {...bound(look)}
@@ -93,8 +109,13 @@ export function Settings() {
             ]}
           />
         </div>
-        <h2>Keyboard</h2>
-        <div class="controls roomy">
+      </section>
+      <section>
+        <h2>
+          <Keyboard />
+          Keyboard
+        </h2>
+        <div class="controls">
           <Choice
             label="Single-key shortcuts"
             {...bound(singleKeys)}
@@ -109,12 +130,17 @@ export function Settings() {
             Show shortcuts
           </button>
         </div>
-        <h2>About</h2>
+      </section>
+      <section>
+        <h2>
+          <Info />
+          About
+        </h2>
         <p>
-          Supvisors {caller.value?.version} · <a href="api.html">HTTP API</a> ·{" "}
+          Supvisors {caller.value?.version} · <a href="#/api">HTTP API</a> ·{" "}
           <a href="licenses.txt">Third-party licences</a>
         </p>
-      </div>
-    </section>
+      </section>
+    </div>
   );
 }

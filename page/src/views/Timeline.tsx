@@ -3,9 +3,11 @@ import { useMemo } from "preact/hooks";
 import { serverNowMs } from "../api/socket";
 import { FilterBar, filterScope } from "../components/FilterBar";
 import { Cell, Grid } from "../components/Grid";
+import { HeldList } from "../components/held";
+import { progressText } from "../components/plans";
 import { Histogram } from "../components/plots";
-import { Choice, Clock, clockText, kindOf, Name, State } from "../components/text";
-import { clockAheadMs } from "../state/cluster";
+import { Choice, Clock, clockText, kindOf, Name, Sentence, State } from "../components/text";
+import { clockAheadMs, clusterSummary } from "../state/cluster";
 import { type Entry, entryTest, type Filter } from "../state/entries";
 import { dateText, formatDuration } from "../state/format";
 import { type History, useHistory } from "../state/history";
@@ -124,12 +126,35 @@ const linkToRange = (sinceMs: number, untilMs: number) =>
     until: untilMs < serverNowMs() ? `${Math.round(untilMs)}` : "",
   });
 
+/** The master's plans in progress. The box has a fixed height, so that the rows below stay put. */
+function RunningPlans() {
+  const items = new Map(
+    clusterSummary.value.plans.map((plan) => [
+      plan.plan_id,
+      <>
+        <p>
+          <b>
+            <Sentence text={plan.why} />
+          </b>
+        </p>
+        <p>{progressText(plan)}</p>
+      </>,
+    ]),
+  );
+  return (
+    <div class="running-plans">
+      <h2>In progress: {items.size}</h2>
+      <HeldList label="Plans in progress" class="plans" items={items} empty="No starts or stops." />
+    </div>
+  );
+}
+
 export function Timeline() {
-  const { find, wrong, state, host, application, process, span, until } = query.value;
+  const { find, wrong, state, host, application, process, span, until, kind } = query.value;
   const spanMs = whole(span) ?? DEFAULT_SPAN_MS;
   const history = useHistory(
     { spanMs, untilMs: whole(until) },
-    { state, host, application, process },
+    { state, host, application, process, kind },
   );
   const { sinceMs, untilMs, completeMs, firstMs } = history;
   const entries = history.entries.filter(entryTest({ find, wrong }));
@@ -142,7 +167,7 @@ export function Timeline() {
       <FilterBar
         states={STATES}
         hasPlaces
-        hidesMore={!!(state || host || application || process)}
+        hidesMore={!!(state || host || application || process || kind)}
         shown={entries.length}
         all={history.entries.length}
         rows={() =>
@@ -160,6 +185,15 @@ export function Timeline() {
           value={spanMs === DEFAULT_SPAN_MS ? "" : span}
           options={spans}
           choose={(span) => go(linkWith({ span }))}
+        />
+        <Choice
+          label="Show"
+          value={kind}
+          options={[
+            ["", "everything"],
+            ["plan", "plans"],
+          ]}
+          choose={(kind) => go(linkWith({ kind }))}
         />
       </FilterBar>
       <Histogram
@@ -189,11 +223,12 @@ export function Timeline() {
           </a>
         )}
       </div>
+      <RunningPlans />
       <EntryGrid
         label="Timeline"
         history={history}
         entries={entries}
-        scope={`${filterScope()} ${span} ${until}`}
+        scope={`${filterScope()} ${span} ${until} ${kind}`}
         empty="No events in this period match the filter."
       />
     </section>

@@ -95,6 +95,9 @@ LAST_RECORDS_TIMEOUT_S = 1.0
 #: heartbeats are still sent.
 ROLE_RESTART_DELAY_S = 1.0
 
+#: A tick may be this late before the time since the previous one counts as unobserved.
+TICK_DELAY_MAX_S = 10.0
+
 #: The exit status when supervisord has died or cannot be reached.
 EXIT_GONE = 1
 
@@ -299,9 +302,12 @@ class Agent:
         if self._exit_status.done():  # the next agent handles what arrives during shutdown
             return
         now = _now_s()
+        revision = self._core.revision
         outputs = self._core.handle(now, input_)
         for output in outputs:
             self._perform(output)
+        if self._core.revision != revision:
+            self._control_socket.changed()
         if self._checks is not None:
             self._checks.observe(input_)
         if self._trace is not None:
@@ -433,6 +439,10 @@ class Agent:
         if self._state_lock is not None:
             self._state_lock.refresh_in_background()
         self._log.retry()
+        if not self._control_socket.has_client():
+            self._events.availability.observe(wall_ms, {})
+        valid_s = settings.tick_period_s + TICK_DELAY_MAX_S
+        self._events.availability.tick(wall_ms, round(1000 * valid_s))
         machine = self._machine.describe(settings)
         self.handle(
             LocalTick(settings.local.name, wall_ms, wall_ms, self._host_warnings(), machine)
@@ -458,8 +468,7 @@ class Agent:
         if not self._exit_status.done():
             self._router.serve(member, request, respond)
 
-    def _view(self) -> ClusterView:
-        view = self._core.view()
+    def _with_own_warnings(self, view: ClusterView) -> ClusterView:
         # A suspended member ignores the directors, so do not warn that they are unreachable.
         relay_warnings = () if self._core.own_name.is_suspended else self._router.warnings()
         warnings = (*relay_warnings, *view.warnings, *self._host_warnings())
@@ -488,7 +497,7 @@ class Agent:
     def _command_context(self) -> handlers.CommandContext:
         settings = self._config.settings
         return handlers.CommandContext(
-            lambda: self._router.complete_view(self._view()),
+            lambda: self._router.complete_view(self._with_own_warnings(self._core.view())),
             self._core.addresses(),
             self._core.infos,
             self._explain,
@@ -508,6 +517,8 @@ class Agent:
             preview_removal=self._core.preview_removal,
             backups=BackupFile(self._core.backups, settings.cluster_name),
             set_log_level=self._set_log_level,
+            availability=self._events.availability.of,
+            why_application=self._core.why_application,
         )
 
     def _set_log_level(self, level: str) -> None:
@@ -545,10 +556,19 @@ class Agent:
         return self._config.settings.local.name
 
     def _summary_update(self) -> SummaryUpdate:
-        return SummaryUpdate(self._router.summary(), self._config.settings.event_port)
+        """Return the summary for the HTTP server, and count its health statuses as availability.
+
+        Computing these statuses is slow, so a host without an HTTP server records no availability.
+        Neither does a host without a master and a quorum, because its view may be incomplete.
+        """
+        summary = self._router.summary()
+        health = summary.application_health if summary.master and summary.quorum else {}
+        self._events.availability.observe(time.time_ns() // 1_000_000, health)
+        return SummaryUpdate(summary, self._config.settings.event_port)
 
     def _local_summary(self) -> ClusterSummary:
-        return cluster_summary(self._view(), self._events.stream)
+        view = self._router.complete_view(self._with_own_warnings(self._core.brief_view()))
+        return cluster_summary(view, self._core.rules, self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
         return metrics(

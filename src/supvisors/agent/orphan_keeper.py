@@ -25,7 +25,7 @@ from supvisors.model import (
     ProcessState,
     namespec,
 )
-from supvisors.runs import HealthState, Instructions
+from supvisors.runs import Instructions
 from supvisors.shared.liveness_probe import ProbeEndpoint, ProbePort
 from supvisors.shared.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.shared.process_group import ProcessGroup
@@ -270,7 +270,7 @@ class OrphanKeeper:
         if reported is None or not reported.is_alive or entry.stopping:
             self._runs.adopt(name, entry.run)
         self._runs.running(name)
-        if entry.stopping and entry.run is not None and entry.run.health is HealthState.UNHEALTHY:
+        if entry.is_stopping_unhealthy:
             self._runs.gave_up(name)  # nothing can complete its restart, and no operator stopped it
         if info is not None and info.state is ProcessState.STOPPING:
             self._runs.stop_locally(name)

@@ -63,6 +63,11 @@ class ClusterSummary(msgspec.Struct, frozen=True):
             values.
         stream: the stream ID of that agent's publisher, which changes when the agent restarts.
         rules: the digest of the active rules on that host, or '' if there are none.
+        cluster_health: the value of a `HealthLevel`; '' if an agent has not reported one.
+        application_health: the value of a `HealthLevel` for each application, by name.
+        problems: the warnings grouped by cause, each a `ClusterProblemBody`, the worst first.
+        managed: the applications that the rules file defines.
+        copies: a `CopyCountsBody` by namespec, for the processes with unusual numbers.
     """
 
     address: str = ""
@@ -77,6 +82,11 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     stream: str = ""
     rules: str = ""
+    cluster_health: str = ""
+    application_health: dict[str, str] = {}
+    problems: list[dict[str, Any]] = []
+    managed: tuple[str, ...] = ()
+    copies: dict[str, Any] = {}
 
 
 class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):

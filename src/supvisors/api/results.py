@@ -5,7 +5,9 @@ Actual responses must have exactly these keys.
 
 from __future__ import annotations
 
-from typing import Any, NotRequired, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
+
+HealthLevelName = Literal["Healthy", "Progressing", "Degraded", "Down"]
 
 
 class StateBody(TypedDict):
@@ -133,6 +135,50 @@ class CopiesBody(TypedDict):
     hosts: list[CopyBody]
 
 
+class CopyCountsBody(TypedDict):
+    """The numbers of `CopiesBody` that do not follow from the status of a process.
+
+    `running` is given only if some of the copies in `addresses` are RUNNING and others are not.
+    """
+
+    expected: NotRequired[int]
+    running: NotRequired[int]
+
+
+class AffectedProcessBody(TypedDict):
+    """A process that a problem affects. `address` is its new host if it has moved."""
+
+    namespec: str
+    has_moved: bool
+    address: str
+    reason: str
+
+
+class ActionBody(TypedDict):
+    """A command that would help with a problem, and its parameters by name."""
+
+    label: str
+    command: str
+    params: dict[str, str | int | bool]
+
+
+class ClusterProblemBody(TypedDict):
+    """The warnings that have one cause, such as a host that is down and its processes.
+
+    `id` stays the same while the problem lasts. `subject` is `host:NAME`, `process:NAMESPEC`,
+    `application:NAME` or empty. `more` is the number of processes that are not listed.
+    """
+
+    id: str
+    cause: str
+    subject: str
+    title: str
+    reason: str
+    processes: list[AffectedProcessBody]
+    more: int
+    actions: list[ActionBody]
+
+
 class StatusBody(TypedDict):
     """A consistent snapshot of the whole cluster."""
 
@@ -148,6 +194,9 @@ class StatusBody(TypedDict):
     rules: dict[str, str]
     notes: list[str]
     warnings: list[str]
+    cluster_health: HealthLevelName
+    application_health: dict[str, HealthLevelName]
+    problems: list[ClusterProblemBody]
     copies: dict[str, CopiesBody]
     now_ms: int
     cluster: NotRequired[ClusterBody]
@@ -156,7 +205,8 @@ class StatusBody(TypedDict):
 class SummaryBody(TypedDict):
     """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
 
-    `stream` identifies the event publisher.
+    `stream` identifies the event publisher. `managed` lists the applications that the rules file
+    defines. `copies` leaves out the processes that have as many copies as they should.
     """
 
     address: str
@@ -166,10 +216,44 @@ class SummaryBody(TypedDict):
     quorum: bool
     plans: list[PlanBody]
     intents: list[IntentBody]
+    managed: list[str]
+    copies: dict[str, CopyCountsBody]
     conflicts: list[str]
     fenced: list[str]
     absent: list[str]
     warnings: list[str]
+    cluster_health: HealthLevelName
+    application_health: dict[str, HealthLevelName]
+    problems: list[ClusterProblemBody]
+
+
+class AvailabilityPeriod(TypedDict):
+    """How long an application had each health status between two POSIX times.
+
+    `stopped_ms` is the time in which nothing of it should run, and `unknown_ms` has no data.
+    """
+
+    start_ms: int
+    end_ms: int
+    healthy_ms: int
+    progressing_ms: int
+    degraded_ms: int
+    down_ms: int
+    stopped_ms: int
+    unknown_ms: int
+
+
+class AvailabilityBody(TypedDict):
+    """The last 24 hours of an application, in total and in periods of 30 minutes, oldest first.
+
+    `percent` is the part of the time that was not Down, without the stopped and unknown time. It is
+    absent if no other time remains.
+    """
+
+    application_name: str
+    percent: NotRequired[float]
+    total: AvailabilityPeriod
+    periods: list[AvailabilityPeriod]
 
 
 class HistoryEntryBody(TypedDict):
@@ -281,6 +365,25 @@ class WhyBody(StateBody):
     places: list[PlaceBody]
     restarts: int
     transitions: list[TransitionBody]
+
+
+class ProcessReasonBody(TypedDict):
+    """The dependencies of one process of an application, and the reason for its state.
+
+    `requires` holds application names and namespecs. `state`, `reason` and `why` are those of the
+    process's `SlotBody` that most needs attention, and may be empty for an unmanaged process.
+    `subject` is the host, process or application that the reason is about, or empty.
+    """
+
+    namespec: str
+    start_sequence: int
+    required: bool
+    wait_exit: bool
+    requires: list[str]
+    state: str
+    reason: str
+    subject: str
+    why: str
 
 
 class FactsBody(StateBody):

@@ -66,6 +66,9 @@ GROUPS: Final = {
         "history": CommandRow(
             "commands.history", "Show past host failures, elections and operator commands."
         ),
+        "availability": CommandRow(
+            "commands.availability", "Show the availability of applications over the last 24 hours."
+        ),
         "plans": CommandRow("commands.plans", "Show the starts and stops that are in progress."),
         "what-if": CommandRow(
             "commands.what_if", "Preview the effect of a command or of a host failure."

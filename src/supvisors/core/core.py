@@ -104,6 +104,7 @@ from supvisors.core.view import (
     LeaseState,
     ProcessExplanation,
     ReachableDirector,
+    SlotStatus,
     Statuses,
 )
 from supvisors.model import AddressStatus, Topology
@@ -356,7 +357,7 @@ class Core:
             case Wake():
                 self._refresh(now)
             case AgentLeaving(with_supervisord=with_supervisord):
-                self._leave(now, with_supervisord or self._tap.leaving == "shutdown")
+                self._leave(now, with_supervisord or self._has_shut_down())
             case SetFence() | SetAbsence() | ExtraArgsChanged() | RecoverQuorum():
                 self._handle_operator_input(input_)
             case DirectCommand() | MasterRequest() | RemoteQuery():
@@ -449,6 +450,18 @@ class Core:
         """Return the whole cluster state. The cost grows with the number of processes."""
         return self._report.view()
 
+    def brief_view(self) -> ClusterView:
+        """Return the view for the cluster summary, which is cheap while most processes are well.
+
+        It may lack `processes`, and the `infos` and start intents of regular processes.
+        """
+        return self._report.view(is_brief=True)
+
+    @property
+    def revision(self) -> int:
+        """A number that changes with the reconciler's outcomes, which no event need announce."""
+        return self._orchestrator.views.revision
+
     def statuses(self) -> Statuses:
         """Return the master's name and the last published statuses. Cheaper than `view()`."""
         return self._report.statuses()
@@ -488,6 +501,10 @@ class Core:
     def why(self, named: str) -> ProcessExplanation | None:
         """Return the explanation of a process's state, or None if no host has that namespec."""
         return self._orchestrator.views.why(named)
+
+    def why_application(self, name: str) -> dict[str, SlotStatus | None]:
+        """Return the status of each process of an application; empty for an unknown name."""
+        return self._orchestrator.views.why_application(name)
 
     def local_run(self, namespec: str) -> Run | None:
         """Return the last run of a program on this host, or None if it has had none."""
@@ -572,6 +589,17 @@ class Core:
     def _refresh(self, now: float) -> None:
         if self._refresh_due_s is not None and now >= self._refresh_due_s:
             self._publish_addresses(now)
+
+    def _has_shut_down(self) -> bool:
+        """Return whether supervisord is shutting down, and has stopped all managed programs.
+
+        Supervisord stops the agent last. An agent that exits earlier, for example to change its
+        role, must not let the master replace programs that are still stopping.
+        """
+        local = self._local
+        return self._tap.leaving == "shutdown" and not any(
+            each.managed and each.is_alive_at(local) for each in self._processes.known_to(local)
+        )
 
     def _leave(self, now: float, with_supervisord: bool) -> None:
         self._left = True

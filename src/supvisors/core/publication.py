@@ -60,6 +60,15 @@ class StatusPublisher:
         for group in dict.fromkeys([p.group for p in touched if self._process(p)]):
             self._application(group)
 
+    def presumed_end(self, process: Process, address: Address) -> None:
+        """Add the state that is assumed for a process on an unreachable host to the history.
+
+        No event reports this change, because only a supervisord creates events.
+        """
+        lost = process.forced[address]
+        facts = ("process", process.namespec), ("to", lost.state.name), ("why", lost.why)
+        self._outbox.note("process presumed ended", *facts, level="debug")
+
     def progress(self, changed: Mapping[str, Progress]) -> None:
         """Store the start or stop progress of programs, and publish the statuses that change.
 

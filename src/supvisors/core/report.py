@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.diagnosis import diagnose, why_no_master
+from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
@@ -15,10 +16,10 @@ from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
-from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.state.process_table import reports_on
+from supvisors.core.state.process import Process, ProcessOnAddress
+from supvisors.core.state.process_table import in_order, reports_on
 from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
-from supvisors.model import AddressState, AddressStatus
+from supvisors.model import AddressState, AddressStatus, HealthLevel
 
 #: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
 #: fetches another page.
@@ -298,36 +299,42 @@ class SelfReport:
             self._processes.health(),
         )
 
-    def view(self) -> ClusterView:
-        """Return the whole cluster state. The cost grows with the number of processes."""
+    def view(self, *, is_brief: bool = False) -> ClusterView:
+        """Return the whole cluster state, or with `is_brief` the part for `Core.brief_view`."""
         now = self._clock.now
         master = self._leadership.master
         vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
-        warnings = diagnose(self._coordinator, self._local, digests=self.digests, now=now)
-        statuses = self.statuses()
+        hosts = list(diagnose(self._coordinator, self._local, digests=self.digests, now=now))
+        hosts += map(Finding, self._coordinator.store.warnings)
+        hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)
+        down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
+        intents = views.intents(is_brief=is_brief)
+        findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
+        # A member estimates the health status from the statuses of its processes, which are few.
+        listed = [] if is_brief and not is_member else list(self._processes)
+        counted = listed or in_order(
+            views.irregular().union(filter(_needs_counting, self._processes.unsorted()))
+        )
         return ClusterView(
-            statuses.supvisors,
-            statuses.master,
-            statuses.addresses,
-            statuses.applications,
-            statuses.processes,
-            reports_on(self._processes),
+            self._system_state.status,
+            master.name if master is not None else None,
+            self.addresses(),
+            tuple(self._publisher.applications()),
+            tuple(each.status for each in listed if each.status is not None),
+            reports_on(counted),
             tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
             (
-                *warnings,
-                *self._coordinator.store.warnings,
-                *views.diagnosis.dead_supervisords(),
-                *(() if is_member else views.diagnosis.warnings()),
+                *(each.warning for each in findings if each.warning),
                 *(() if is_member else self._orchestrator.slots.unknown_label_warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,
             self._local.name,
             views.plans(),
-            views.intents(),
+            intents,
             master is not None if is_member else self._coordinator.has_quorum,
             self._absences.all(),
             tuple(self._rules()),
@@ -338,7 +345,9 @@ class SelfReport:
             directors=self._directors.names,
             lease=self.lease(),
             labelled=self._orchestrator.slots.labelled,
-            health=statuses.health,
+            health=self._processes.health(),
+            heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
+            findings=findings,
         )
 
     def lease(self) -> LeaseState | None:
@@ -383,3 +392,10 @@ class SelfReport:
             if address.state is AddressState.RUNNING:
                 digests = self.digests if address.heartbeat is None else address.heartbeat.digests
                 yield address.name, digests.rules
+
+
+def _needs_counting(process: Process) -> bool:
+    """Return whether the status of a process may not show how many copies run and should run."""
+    if not process.managed:
+        return process.has_mixed_states
+    return len(process.present) > 1 or not process.rule.single

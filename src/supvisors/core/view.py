@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
+from supvisors.core.findings import Finding
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
@@ -141,6 +142,9 @@ class ClusterView:
         lease: the master lease, if this host is a director in NATS mode and has seen one.
         is_partial: the statuses include last known ones, but `infos` covers only this host.
         health: the health of each process on each host, unless it is NONE; sorted by process.
+        findings: the structured form of the warnings about hosts and processes, and related facts.
+        heartbeats_ms: the remote and the local time of each host's last heartbeat, in POSIX ms.
+            Those in `addresses` are as old as the last publication.
     """
 
     supvisors: SupvisorsStatus
@@ -171,6 +175,8 @@ class ClusterView:
     #: For each label, the hosts that have it, in roster order.
     labelled: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     health: tuple[HealthStatus, ...] = ()
+    findings: tuple[Finding, ...] = ()
+    heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,6 +188,7 @@ class SlotStatus:
         reason: the value of a `Reason`, or "no_master".
         text: a message that explains the state.
         hint: what an operator can do about it, or ''.
+        subject: the host, process or application that the reason is about, or ''.
     """
 
     replica: str
@@ -189,6 +196,7 @@ class SlotStatus:
     reason: str
     text: str
     hint: str
+    subject: str = ""
 
 
 @dataclass(frozen=True, slots=True)

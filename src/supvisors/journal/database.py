@@ -19,12 +19,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from supvisors.journal.records import (
+    AVAILABILITY_WINDOW_MS,
     FORMAT,
     HISTORY_ENTRIES_MAX,
     NAME,
+    PROCESS_KIND,
     CorruptJournalError,
     HistoryEntry,
     Incarnations,
@@ -63,6 +65,7 @@ _SCHEMA: Final = (
     "WITHOUT ROWID",
     "CREATE TABLE IF NOT EXISTS happening (t INTEGER NOT NULL, kind TEXT NOT NULL, "
     "who TEXT NOT NULL, what TEXT NOT NULL, why TEXT NOT NULL)",
+    "CREATE TABLE IF NOT EXISTS availability (start INTEGER PRIMARY KEY, data BLOB NOT NULL)",
 )
 
 
@@ -95,6 +98,7 @@ class JournalRow(NamedTuple):
     record: str
 
 
+_Row = TypeVar("_Row")
 _VALUES: Final = itemgetter(0, 1, 3)
 _SOURCE: Final = itemgetter(2)
 _INCARNATION: Final = itemgetter(slice(0, 2))
@@ -170,11 +174,24 @@ class Database(JournalReader):
     def add_history(self, history: Sequence[HistoryEntry]) -> None:
         """Append history entries, and delete the oldest beyond `HISTORY_ENTRIES_MAX`."""
         with as_corruption(), self._transaction():
-            for entry in history:
-                self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", entry.row())
+            for chunk in _chunks(history):
+                values = ",".join(["(?,?,?,?,?)"] * len(chunk))
+                parameters = list(chain.from_iterable(map(HistoryEntry.row, chunk)))
+                self._db.execute(f"INSERT INTO happening VALUES {values}", parameters)
+            for is_process in {entry.kind == PROCESS_KIND for entry in history}:
+                self._db.execute(
+                    "DELETE FROM happening WHERE (kind GLOB ?1) = ?2 AND rowid <= (SELECT rowid "
+                    "FROM happening WHERE (kind GLOB ?1) = ?2 ORDER BY rowid DESC LIMIT ?3, 1)",
+                    (f"{PROCESS_KIND}*", is_process, HISTORY_ENTRIES_MAX),
+                )
+
+    def put_availability(self, start_ms: int, data: bytes) -> None:
+        """Replace the availability of one period, and delete the periods that have expired."""
+        with as_corruption(), self._transaction():
+            self._db.execute("REPLACE INTO availability VALUES (?, ?)", (start_ms, data))
             self._db.execute(
-                "DELETE FROM happening WHERE rowid <= (SELECT max(rowid) FROM happening) - ?",
-                (HISTORY_ENTRIES_MAX,),
+                "DELETE FROM availability WHERE start NOT BETWEEN ?1 - ?2 AND ?1 + ?2",
+                (start_ms, AVAILABILITY_WINDOW_MS),
             )
 
     def trim(self, bytes_max: int, oldest_ms: int) -> int:
@@ -250,7 +267,7 @@ def set_aside(directory: str) -> str:
     return aside
 
 
-def _chunks(rows: Sequence[JournalRow]) -> Iterator[Sequence[JournalRow]]:
+def _chunks(rows: Sequence[_Row]) -> Iterator[Sequence[_Row]]:
     """Split rows into chunks whose lengths are powers of two.
 
     SQLite caches one statement per length, so there should be few different lengths.

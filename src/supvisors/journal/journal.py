@@ -76,6 +76,7 @@ class Journal:
         self._latest: dict[str, tuple[tuple[str, str, int], int]] = {}
         self._seq = 0
         self._t_ms = 0
+        self._stored_availability: dict[int, bytes] = {}
         #: `history` is read once, here; the caller keeps track of later entries
         self._spool, self.history, self._safe = self._load()
         self._last_seq_file.write(
@@ -160,6 +161,17 @@ class Journal:
     def add_history(self, entry: HistoryEntry) -> None:
         """Store an entry of the human-readable cluster history, such as a change of master."""
         self._pending_history.add_history(entry)
+        self._wake()
+
+    def take_availability(self) -> dict[int, bytes]:
+        """Return the periods that were stored when the journal was opened, on the first call."""
+        stored = self._stored_availability
+        self._stored_availability = {}
+        return stored
+
+    def put_availability(self, start_ms: int, data: bytes) -> None:
+        """Store the encoded availability of the period that starts at `start_ms` (POSIX ms)."""
+        self._pending_history.put_availability(start_ms, data)
         self._wake()
 
     def read(
@@ -294,6 +306,7 @@ class Journal:
             spool = Spool(self.directory)
             on_error.callback(spool.close)
             history = tuple(self._database.history())
+            self._stored_availability = self._database.availability()
             self._recover(spool)
             safe = self._database.identity, self._database.last
             on_error.pop_all()

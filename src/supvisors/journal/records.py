@@ -10,7 +10,9 @@ import contextlib
 import os
 import re
 import sqlite3
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -24,8 +26,12 @@ NAME: Final = "events.db"
 #: Maximum number of a supervisord's incarnations that are reported to a peer, which may have missed
 #: all of them.
 INCARNATIONS_MAX: Final = 100
-#: Maximum number of stored history entries.
+#: Maximum number of stored history entries. Those of `PROCESS_KIND` have their own limit of this
+#: size, so that the processes of many lost hosts cannot evict the entries about the cause.
 HISTORY_ENTRIES_MAX: Final = 5000
+PROCESS_KIND: Final = "process"
+#: How long the availability of applications is kept.
+AVAILABILITY_WINDOW_MS: Final = 86_400_000
 #: Size limit for one read of an incarnation's events, because their causes can be long texts.
 INCARNATION_PAGE_BYTES: Final = 4 << 20
 #: Version of the database schema. A database with another version is treated as corrupt.
@@ -41,9 +47,10 @@ class HistoryEntry(NamedTuple):
 
     Attributes:
         t_ms: the POSIX time in ms.
-        kind: `address`, `loss`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
+        kind: `address`, `loss`, `process`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
         who: the subject, such as a host or a process; '' for the whole cluster.
-        what, why: a description and its cause. The cause may be empty.
+        what, why: a description and its cause. The cause may be empty. For the kind `process`,
+            `what` is the name of the state that is assumed for the process.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
     """
 
@@ -58,6 +65,24 @@ class HistoryEntry(NamedTuple):
         """Return the values for the columns of the history table."""
         kind = self.kind + (FAILURE_MARK if self.is_failure else "")
         return self.t_ms, kind, self.who, self.what, self.why
+
+
+class BoundedHistory:
+    """The newest history entries, within the limits of `HISTORY_ENTRIES_MAX`."""
+
+    def __init__(self, entries: Iterable[HistoryEntry] = ()) -> None:
+        self._processes = deque[HistoryEntry](maxlen=HISTORY_ENTRIES_MAX)
+        self._others = deque[HistoryEntry](maxlen=HISTORY_ENTRIES_MAX)
+        for entry in entries:
+            self.append(entry)
+
+    def append(self, entry: HistoryEntry) -> None:
+        """Add an entry, dropping the oldest if there are too many."""
+        (self._processes if entry.kind == PROCESS_KIND else self._others).append(entry)
+
+    def __iter__(self) -> Iterator[HistoryEntry]:
+        """Yield the entries ordered by time, even if the clock was set back."""
+        return iter(sorted((*self._others, *self._processes), key=attrgetter("t_ms")))
 
 
 class CorruptJournalError(Exception):
@@ -140,6 +165,7 @@ class JournalReader:
         """
         self.time_of(self.last)
         self.history()
+        self.availability()
         return self.incarnations()
 
     def page(self, after: int, upto: int, count: int) -> tuple[bytes, int, int]:
@@ -212,7 +238,7 @@ class JournalReader:
         with as_corruption():
             rows = self._db.execute(
                 "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
-                (HISTORY_ENTRIES_MAX,),
+                (2 * HISTORY_ENTRIES_MAX,),
             ).fetchall()
             return [
                 HistoryEntry(
@@ -227,6 +253,12 @@ class JournalReader:
                     rows[::-1], list[tuple[int, str, str, str, str]]
                 )
             ]
+
+    def availability(self) -> dict[int, bytes]:
+        """Return the encoded availability of all applications, by the start of its period."""
+        with as_corruption():
+            rows = self._db.execute("SELECT start, CAST(data AS BLOB) FROM availability").fetchall()
+            return dict(convert(rows, list[tuple[int, bytes]]))
 
     def first(self) -> int:
         """Return the lowest sequence number, or 1 if there are no events."""

@@ -8,16 +8,14 @@ bounded number of them is held in memory, and also in the journal if there is on
 from __future__ import annotations
 
 import time
-from bisect import bisect_left
-from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass
-from operator import attrgetter
 from typing import Final
 
 from supvisors.core.outputs import LogEntry, LogValue
-from supvisors.journal import HISTORY_ENTRIES_MAX, HistoryEntry, Journal
-from supvisors.model import AddressState
+from supvisors.journal import HistoryEntry, Journal
+from supvisors.journal.records import PROCESS_KIND, BoundedHistory
+from supvisors.model import AddressState, ProcessState
 
 NS_PER_MS: Final = 1_000_000
 #: Maximum length of each text in an entry, in characters, because some values come from peers.
@@ -40,6 +38,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "host lost": _Template(
         "loss", "{address}", "is lost; it was running {processes}", is_failure=True
     ),
+    "process presumed ended": _Template(PROCESS_KIND, "{process}", "{to}", "{why}"),
     "a host's agent restarted": _Template("address", "{address}", "its agent restarted"),
     "supervisord is shutting down or reloading": _Template(
         "address", "{address}", "its supervisord is starting a {mode}"
@@ -106,7 +105,11 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
 _PROCESS_RELEASED: Final = "is controlled by its rules again"
 _HOST_UNDRAINED: Final = "is no longer drained"
 _NO_MASTER: Final = _Template("master", "", "there is no master", is_failure=True)
-_FAILED_HOST_STATES: Final = (AddressState.SILENT.name, AddressState.ISOLATED.name)
+_FAILED_STATES: Final = (
+    AddressState.SILENT.name,
+    AddressState.ISOLATED.name,
+    ProcessState.FATAL.name,
+)
 
 
 class SystemHistory:
@@ -119,13 +122,13 @@ class SystemHistory:
     def __init__(self, journal: Journal | None) -> None:
         self._journal = journal
         found = journal.history if journal is not None else ()
-        self._entries: deque[HistoryEntry] = deque(found, HISTORY_ENTRIES_MAX)
+        self._entries = BoundedHistory(found)
 
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
         for entry in self._entries:
             journal.add_history(entry)
-        self._entries = deque((*journal.history, *self._entries), HISTORY_ENTRIES_MAX)
+        self._entries = BoundedHistory((*journal.history, *self._entries))
         self._journal = journal
 
     def add(self, log_entry: LogEntry) -> None:
@@ -145,7 +148,7 @@ class SystemHistory:
             _render(template.who, facts),
             _render(template.what, facts),
             _render(template.why, facts),
-            template.is_failure or facts.get("to") in _FAILED_HOST_STATES,
+            template.is_failure or facts.get("to") in _FAILED_STATES,
         )
         self._entries.append(entry)
         if self._journal is not None:
@@ -153,8 +156,7 @@ class SystemHistory:
 
     def since(self, t_ms: int) -> list[HistoryEntry]:
         """Return the entries since a POSIX time in ms, the oldest first."""
-        entries = sorted(self._entries, key=attrgetter("t_ms"))  # a clock may have been set back
-        return entries[bisect_left(entries, t_ms, key=attrgetter("t_ms")) :]
+        return [entry for entry in self._entries if entry.t_ms >= t_ms]
 
 
 def _render(template: str, facts: Mapping[str, LogValue]) -> str:

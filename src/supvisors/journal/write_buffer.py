@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Final
 
 from supvisors.journal.database import Database, JournalRow
-from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
+from supvisors.journal.records import AVAILABILITY_WINDOW_MS, BoundedHistory, HistoryEntry
 
 #: Limits on the number of buffered events and on the total length of their records.
 COUNT_MAX: Final = 50_000
@@ -61,22 +61,31 @@ class WriteBuffer:
 
 
 class PendingHistory:
-    """Buffers history entries and the positions of skipped events until they are committed.
+    """Buffers history entries, availability and the positions of skipped events until a commit.
 
-    This class is thread-safe. Its history entries are lost if the agent is killed.
+    This class is thread-safe. Its history entries and availability are lost if the agent is killed.
     """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._entries: list[HistoryEntry] = []
+        self._entries = BoundedHistory()
         #: by address and boot ID: the highest skipped event number
         self._skipped: dict[tuple[str, str], int] = {}
+        self._availability: dict[int, bytes] = {}
+
+    def put_availability(self, start_ms: int, data: bytes) -> None:
+        """Queue the availability of one period, dropping the periods that have expired."""
+        with self._lock:
+            self._availability = {
+                other_ms: other
+                for other_ms, other in (self._availability | {start_ms: data}).items()
+                if abs(other_ms - start_ms) < AVAILABILITY_WINDOW_MS
+            }
 
     def add_history(self, entry: HistoryEntry) -> None:
         """Queue a history entry, dropping the oldest if there are too many."""
         with self._lock:
             self._entries.append(entry)
-            del self._entries[:-HISTORY_ENTRIES_MAX]
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
         """Queue a note that a host's missing events up to (address, boot ID, number) are lost."""
@@ -94,9 +103,13 @@ class PendingHistory:
         with self._lock:
             skipped = self._skipped
             self._skipped = {}
-            entries = self._entries
-            self._entries = []
+            entries = list(self._entries)
+            self._entries = BoundedHistory()
+            availability = self._availability
+            self._availability = {}
         try:
+            for start_ms, data in availability.items():
+                database.put_availability(start_ms, data)
             if skipped:
                 database.skip_to(
                     [(*incarnation, number) for incarnation, number in skipped.items()]
@@ -106,8 +119,9 @@ class PendingHistory:
                 database.add_history(entries)
         except BaseException:
             with self._lock:
+                self._availability = availability | self._availability
                 self._skipped = skipped | self._skipped
-                self._entries[:0] = entries
+                self._entries = BoundedHistory((*entries, *self._entries))
             raise
 
 

@@ -203,6 +203,7 @@ class SupervisorActions:
             facts["notify"] = "open" if notify.is_reachable() else "lost"
             facts["watchdog_s"] = notify.watchdog_s
             facts["pinged_s"] = notify.pinged_s
+            facts["is_ready"] = notify.is_ready
             facts["is_triggered"] = notify.is_triggered
         return json.dumps(facts)
 

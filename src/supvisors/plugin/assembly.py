@@ -112,7 +112,7 @@ class Assembly:
         self._guard.wrap(self._forward_log_reopening, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._has_stopped_group)
-        update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs.tracker)
+        update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
         self._actions = SupervisorActions(
             supervisord, wakeups.soon, self._configure_probes, update, self.runs
         )

@@ -25,6 +25,7 @@ from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns, spawn_error_of
+from supvisors.plugin.tap.run_control import RunControl
 from supvisors.runs import HealthState, Phase
 from supvisors.shared.expansion import strict_expansion, without_environment
 from supvisors.shared.run_tracker import RunTracker
@@ -85,13 +86,14 @@ class GroupUpdate:
 
     Args:
         soon: makes supervisord run its next loop iteration without waiting.
-        tracker: has the results of the health checks.
+        runs: has the results of the health checks, and restarts unhealthy processes.
     """
 
     def __init__(
-        self, guard: Guard, supervisord: Any, soon: Callable[[], None], tracker: RunTracker
+        self, guard: Guard, supervisord: Any, soon: Callable[[], None], runs: RunControl
     ) -> None:
-        self._tracker = tracker
+        self._runs = runs
+        self._tracker = runs.tracker
         self._guard = guard
         self._supervisord = supervisord
         self._soon = soon
@@ -247,6 +249,8 @@ class GroupUpdate:
             run.deadline_s = time.monotonic() + wait_s + KILL_TIMEOUT_S
         with own_caller(run.caller):
             for process in sorted(group.processes.values()):
+                if (hooks := hooks_of(process)) is not None:
+                    self._runs.cancel_restart(hooks)
                 if process.state in RUNNING_STATES and (problem := process.stop()):
                     run.problem = f"cannot remove the group {name}: {problem[:PROBLEM_LENGTH_MAX]}"
                     return False

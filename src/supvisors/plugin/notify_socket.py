@@ -31,6 +31,7 @@ class NotifySocket:
 
     Attributes:
         pinged_s: when the last `WATCHDOG=1` was read, or 0.
+        is_ready: `READY=1` was read, possibly before the rules asked for it.
     """
 
     def __init__(
@@ -44,7 +45,7 @@ class NotifySocket:
         self.watchdog_s = watchdog_s
         self.pinged_s = 0.0
         self.is_triggered = False
-        self._is_ready = False
+        self.is_ready = False
         self._guard = guard
         self._clock_s = clock_s
         self._on_ready = on_ready
@@ -118,8 +119,8 @@ class NotifySocket:
             self._budget -= 1
             if b"WATCHDOG=1" in lines:
                 self.pinged_s = self._clock_s()
-            if b"READY=1" in lines and not self._is_ready:
-                self._is_ready = True
+            if b"READY=1" in lines and not self.is_ready:
+                self.is_ready = True
                 self._on_ready()
             if b"WATCHDOG=trigger" in lines and not self.is_triggered:
                 self.is_triggered = True

@@ -16,6 +16,7 @@ from supvisors import wire
 from supvisors.core.messages import EventHistory, HistoryQuery
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.journal import Journal, PageRead
+from supvisors.journal.availability import Availability
 from supvisors.journal.pending_journal import PendingJournal
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
@@ -72,6 +73,7 @@ class EventService:
         self._log = log
         self._ring = EventRing()
         self.history = SystemHistory(self._journal)
+        self.availability = Availability(self._journal)
         self._publisher = Publisher(ports, self._journal)
         self._relay: RelaySource | None = None
         self._has_lost_address = False
@@ -106,6 +108,7 @@ class EventService:
         self._pending = None
         self._ring = EventRing()
         self.history.attach(journal)
+        self.availability.attach(journal)
         self._publisher.attach(journal)
 
     @property
@@ -115,6 +118,7 @@ class EventService:
 
     def publish(self, output: EventOutput) -> None:
         """Send a status, an event or a removal to the clients; store events in the journal."""
+        self.availability.track(output)
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 self._skip_to((address, boot, number))
@@ -176,6 +180,7 @@ class EventService:
 
     def publish_only(self, output: EventOutput) -> None:
         """Send a status, an event or a removal to the clients, without storing it."""
+        self.availability.track(output)
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
                 self._publisher.skip_to((address, boot, number))
@@ -262,6 +267,7 @@ class EventService:
             self._auth.close()
         if self._pending is not None:
             self._pending.close()
+        self.availability.save(wall_clock_ms())
         if self._journal is not None:
             self._journal.close()
 

@@ -18,7 +18,7 @@ import signal
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from supvisors.runs import Run
+from supvisors.runs import HealthState, Run
 from supvisors.shared.files import read_whole
 from supvisors.shared.run_json import run_from_json
 
@@ -62,6 +62,12 @@ class PidEntry:
     @property
     def namespec(self) -> str:
         return f"{self.group}:{self.name}"
+
+    @property
+    def is_stopping_unhealthy(self) -> bool:
+        """Whether it is being stopped for a restart after a failed liveness check."""
+        is_unhealthy = self.run is not None and self.run.health is HealthState.UNHEALTHY
+        return is_unhealthy and bool(self.stopping)
 
     def is_running(self) -> bool:
         """Return whether this process is still running, and its PID has not been reused."""

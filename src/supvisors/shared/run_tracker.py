@@ -576,6 +576,7 @@ class RunTracker:
     def reloaded(self) -> None:
         """Record that supervisord has reloaded, which ends the runs of all programs."""
         self.leaving = None
+        self._rules_digest = ""  # so that new processes must pass the checks of the next agent
         self._autostart_handled.clear()
         self.remove(list(self._reports))
 

@@ -79,7 +79,13 @@ COMMANDS = {
     ),
     "splans": Command("get_plans", "Show the starts and stops in progress."),
     "shistory": Command("get_history", "Show the history of the cluster, with causes.", "seconds"),
+    "savailability": Command(
+        "get_availability", "Show an application's availability in the last day.", "application"
+    ),
     "swhy": Command("why", "Explain the state and the placement of a process.", "namespec"),
+    "swhy_application": Command(
+        "why_application", "Show what each process of an application waits for.", "application"
+    ),
     "stail": Command(
         "tail_process",
         "Show the end of the stdout or stderr log of a process on any host.",

@@ -40,8 +40,8 @@ BEHIND_BYTES_MAX: Final = 4 * 1024 * 1024
 #: Concurrent journal replays per caller, and how long further replays wait for their turn.
 REPLAYS_MAX: Final = 4
 REPLAY_WAIT_S: Final = 15
-#: Concurrent watches, tails and commands on one WebSocket.
-SOCKET_REQUESTS_MAX: Final = 16
+#: Concurrent watches, tails and commands on one WebSocket. The log viewer uses up to 24.
+SOCKET_REQUESTS_MAX: Final = 40
 #: Frames per second on one WebSocket, after and before authentication.
 FRAMES_PER_S_MAX: Final = 200
 FIRST_FRAMES_MAX: Final = 32

@@ -77,7 +77,7 @@ class HttpServer:
         self._feed = feed
         self._agent = AgentLink(control_socket_path, feed.handle_summary, self._handle_request, log)
         self._hooks = HookDispatcher(hooks, feed, state_dir, log)
-        self._statistics = StatisticsHistory(self._agent, lambda: feed.summary.address)
+        self._statistics = StatisticsHistory(self._agent, feed)
         self._access = AccessControl(settings, TokenStore(state_dir) if state_dir else None, log)
         self._sender = StreamSender(self._access, log)
         self._dropped_connections: Counter[str] = Counter()

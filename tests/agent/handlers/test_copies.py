@@ -1,4 +1,4 @@
-"""The copies of each process in `get_status`."""
+"""The copies of each process in `get_status` and `get_board`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
-from supvisors.model import BY_SURVIVAL, DEFAULT_TIMING, ProcessInfo, ProcessState
+from supvisors.model import BY_SURVIVAL, DEFAULT_TIMING, PRESENT_STATES, ProcessInfo, ProcessState
 from supvisors.rules import parse_rules
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, context_for
 
@@ -30,6 +30,12 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
     text = f"<root>{application}{'' if rule is None else program}</application></root>"
     rules, _ = parse_rules(text.encode(), "rules.xml", ("alpha", "beta"))
     status: Any = perform(replace(context, rules=rules), "get_status", [])
+    board: Any = perform(replace(context, rules=rules), "get_board", [])
+    present = sum(info.state in PRESENT_STATES for info in infos.values())
+    usual = {"expected": present} if present and rule is not None else {}
+    listed = board["copies"].get("web:db", usual)
+    assert listed.get("expected") == status["copies"]["web:db"].get("expected")
+    assert ("web" in board["managed"]) == (rule is not None)
     return status["copies"]["web:db"]
 
 
@@ -67,3 +73,12 @@ def test_expected_number_of_copies_follows_the_rules_and_operator_commands(
 
 def test_many_copies_are_counted_but_not_listed() -> None:
     assert copies(None, dict.fromkeys("abcdef", RUNNING)) == {"running": 6, "hosts": []}
+
+
+def test_summary_lists_only_the_processes_with_unusual_numbers() -> None:
+    usual = [ProcessOnAddress("alpha", replace(RUNNING, name=f"p{n}")) for n in range(100)]
+    starting = replace(RUNNING, state=ProcessState.STARTING)
+    mixed = [ProcessOnAddress("alpha", RUNNING), ProcessOnAddress("beta", starting)]
+    board: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_board", [])
+    assert sorted(board["copies"]) == ["web:db"]
+    assert board["copies"]["web:db"]["running"] == 1

@@ -12,6 +12,7 @@ from tests.core.managed import ManagedCluster
 
 POLLED: dict[str, list[object]] = {
     "why": ["shop:web"],
+    "why_application": ["shop"],
     "read_output": ["shop:web", "", "stdout", 0, 100, ""],
     "get_history": [60],
     "get_host_statistics": ["alpha"],
@@ -32,5 +33,6 @@ def test_polled_command_does_not_build_a_cluster_view(name: str) -> None:
         NO_RULES,
         lambda _: (),
         STRATEGIES,
+        why_application=core.why_application,
     )
     perform(context, name, POLLED[name])

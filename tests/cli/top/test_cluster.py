@@ -39,7 +39,7 @@ PROGRAMS = programs(
 )
 #: Long timeouts, so that a busy machine does not make a host SILENT.
 OPTIONS = "inactivity_ticks = 15\nsynchro_timeout = 120\nconciliation_strategy = USER"
-HEADER = r"● OPERATION  ★ \w+  3/3 hosts +live  data from alpha"
+HEADER = r"● Healthy  ● OPERATION  ★ \w+  3/3 hosts +live  data from alpha"
 
 
 @pytest.fixture(scope="module")
@@ -175,15 +175,39 @@ def test_commands_are_not_sent_when_conf_and_port_name_different_agents(hosts: C
         wait_for(lambda: not alive(pid), "top ends with its terminal")
 
 
+def test_usage_is_shown_and_sorted_and_follows_a_moved_process(
+    hosts: Cluster, top: Terminal
+) -> None:
+    start(hosts, "shop:twin", "beta")
+    top.find("p", "shop:")
+    unknown_last = r"^  shop:twin +● RUNNING +beta .*B.*\n(.*B.*\n)*  shop:far .*— +—"
+    top.press("oo")
+    top.wait("by Memory ↓", unknown_last)
+    top.press("O")
+    top.wait("by Memory ↑", unknown_last)
+    top.select("shop:twin")
+    top.press("my")
+    close_outcome(top, "✓ shop:twin was moved to alpha")
+    top.wait(r"shop:twin +● RUNNING +alpha +\d+ s +\d+\.\d +[\d.]+ [kM]B")
+    top.press("xy")
+    close_outcome(top, "✓ shop:twin was stopped")
+    top.wait(r"shop:twin +■ STOPPED +— +\d+ s +— +—")
+    top.press("ooooo")
+    top.find("a")
+    top.wait(r"shop +\S+ \w+ +● Healthy", r"supvisors +● RUNNING .* [\d.]+ MB")
+    top.press("gh")
+    top.wait(r"beta +● RUNNING .* % +\d+ +\d+ %")
+
+
 def test_shows_a_stopped_agent_and_then_a_lost_host(hosts: Cluster, top: Terminal) -> None:
     start(hosts, "shop:far", "gamma")
     top.select("shop:far")
     top.wait(r"▸ shop:far +● RUNNING +gamma +\d")
     hosts.by_name["gamma"].rpc().supervisor.stopProcess("supvisors")
-    top.wait("2/3 hosts +live", "▸ shop:far +● RUNNING +gamma +last known")
+    top.wait("2/3 hosts +live", "▸ shop:far +● RUNNING +gamma +last known +— +—")
     hosts.kill_host("gamma")
     top.wait("▸ shop:far +✕")
     top.press("l")
     top.wait("Tail of shop:far", "^— .*gamma")
     top.press("go")
-    top.wait(r"Problems.*\n  gamma +✕ SILENT")
+    top.wait(r"Problems.*\n  gamma +✕ SILENT", r"\A.*(▲ Degraded|✕ Down)  ")

@@ -93,6 +93,20 @@ def test_keyboard_moves_searches_and_opens_details(top: Terminal) -> None:
         top.wait("app0:p7", without=closed)
 
 
+def test_rows_are_sorted_by_each_column_in_turn(top: Terminal) -> None:
+    top.find("p")
+    top.press("O")
+    top.wait(r"by Name ↓", r"Last exit\n  app99:p99 ")
+    top.press("ooo")
+    top.wait("by State ↑", r"Last exit\n  app0:p2 +✕ EXITED.*\n  app0:p1 +✕ FATAL")
+    top.press("o", "O")
+    top.wait("by Hosts ↓", r"Last exit\n  app0:p6 +● RUNNING +node10.*\n  app0:p0 ")
+    top.press("oo")
+    top.wait("by Restarts ↓", r"Last exit\n  app0:p5 .*\n  app0:p2 ")
+    top.press("o")
+    top.wait(r"Last exit\n  app0:p0 ", without="· by")
+
+
 def test_health_is_shown_with_its_reason_and_a_failed_check_is_a_problem(
     agent: SyntheticAgent, top: Terminal
 ) -> None:

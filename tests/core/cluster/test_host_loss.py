@@ -7,7 +7,7 @@ from typing import Any
 
 from supvisors.core.inputs import ProbeReport
 from supvisors.core.messages import HostLost, HostRecovered, HostSets, Vote
-from supvisors.core.outputs import AppendRecord, MonitorProbes, ProbeTarget, Publish
+from supvisors.core.outputs import AppendRecord, LogEntry, MonitorProbes, ProbeTarget, Publish
 from supvisors.core.state.process import LostHostState
 from supvisors.model import ProcessState as S
 from supvisors.model import ProcessStatus
@@ -259,3 +259,29 @@ def test_followers_snapshot_lists_a_lost_host_only_while_the_master_is_unaware_o
     beta.heartbeat = replace(beta.heartbeat, unknown=())
     it.seconds(1)
     assert listed() == []
+
+
+def test_time_of_the_last_event_is_the_loss_until_the_host_reports_again() -> None:
+    it = stage("beta")
+    beta = it.peers["beta"]
+    it.handle_input(changed(beta, "web", S.RUNNING, wall_ns=2 * 10**9))
+    beta.heartbeats = False
+    it.seconds(6)
+    assert (it.process().state, it.process().last_event_time_s) == (S.FATAL, 7)
+    beta.heartbeats = True
+    it.seconds(1)
+    it.handle_input(beta.fetched())
+    assert (it.process().state, it.process().last_event_time_s) == (S.RUNNING, 2)
+
+
+def test_process_lost_with_its_host_is_logged_once_although_the_loss_is_declared_twice() -> None:
+    it = follower()
+    it.peers["gamma"].heartbeats = False
+    for heartbeat in (100, 101):
+        it.handle_input(it.peers["beta"].got(loss_of(it, "gamma", heartbeat)))
+        it.seconds(1)
+    logged = of(LogEntry, it.outputs)
+    assert sum(each.reason == "host lost" for each in logged) == 2
+    assert [dict(each.facts) for each in logged if each.reason == "process presumed ended"] == [
+        {"process": "shop:web", "to": "FATAL", "why": "lost with gamma"}
+    ]

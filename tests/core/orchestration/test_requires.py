@@ -53,6 +53,26 @@ def test_failover_waits_for_an_entry_that_was_lost_with_the_same_host() -> None:
     assert cluster.execute_all() == ["start shop:web at gamma"]
 
 
+def test_application_explanation_names_what_each_process_waits_for_now() -> None:
+    rules = {f"shop:{name}": service(sequence=n) for n, name in enumerate("abc", 1)}
+    cluster = ManagedCluster(rules | {"shop:d": service("yard", sequence=3)}, plain=["yard:gate"])
+    for name in rules:
+        cluster.answers[name] = (S.STARTING,)
+
+    def subjects() -> dict[str, str]:
+        cluster.run_for(1)
+        found = cluster.core.why_application("shop")
+        return {name: each.subject for name, each in found.items() if each and each.subject}
+
+    assert subjects()["shop:c"] == "shop:a"
+    cluster.report_states("shop:a", "beta", S.RUNNING)
+    assert subjects()["shop:c"] == "shop:b"
+    cluster.report_states("shop:b", "beta", S.RUNNING)
+    assert subjects()["shop:d"] == "yard"
+    assert list(cluster.core.why_application("yard")) == ["yard:gate"]
+    assert not cluster.core.why_application("unknown")
+
+
 def test_failover_waits_for_an_init_job_of_the_same_sequence_to_run_again() -> None:
     job = replace(service(), wait_exit=True)
     cluster = ManagedCluster({"shop:app": service(":init"), "shop:init": job})

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import json
 import time
+from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
@@ -34,6 +35,8 @@ from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
 ATTEMPTS_MAX: Final = 16
+#: The limit for all processes with the same check, which tend to hang at the same time.
+ATTEMPTS_PER_CHECK_MAX: Final = 8
 MEMORY_PERIOD_S: Final = 5
 MEMORY_FAILURES: Final = 2
 WATCHDOG_GRACE_S: Final = 0.5
@@ -66,6 +69,7 @@ class ExecutionFacts(msgspec.Struct):
     notify: Literal["none", "open", "lost"]
     watchdog_s: int = 0
     pinged_s: float = 0.0
+    is_ready: bool = False
     is_triggered: bool = False
 
 
@@ -85,6 +89,9 @@ class Host:
     has_unmet_requires: Callable[[str], bool]
     log: Log
     slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(ATTEMPTS_MAX))
+    slots_by_check: defaultdict[Check, asyncio.Semaphore] = field(
+        default_factory=lambda: defaultdict(lambda: asyncio.Semaphore(ATTEMPTS_PER_CHECK_MAX))
+    )
     pauses: PauseDetector = field(default_factory=lambda: PauseDetector(now_s()))
     memory: MemorySampler = field(default_factory=MemorySampler)
 
@@ -231,7 +238,9 @@ class Monitor:
         while True:
             began_s = now_s()
             failure = await self._attempt("liveness", check)
-            if failure is not None:
+            if failure is None:
+                self._counts.skip("liveness")
+            else:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
                 await self._count("liveness", reason, began_s)
             await asyncio.sleep(check.period_s)
@@ -274,9 +283,12 @@ class Monitor:
                 used_bytes = await self._host.memory.resident_bytes(self._facts.pid, round_)
             except AttemptError as error:
                 self._set_warning("memory_limit", str(error))
+                self._counts.skip("memory_limit")
                 continue
             self._set_warning("memory_limit", _NOT_IN_PROC if used_bytes is None else "")
-            if used_bytes is not None:
+            if used_bytes is None:
+                self._counts.skip("memory_limit")
+            else:
                 reason = f"memory_limit of {limit_bytes // _MB} MB exceeded: {used_bytes // _MB} MB"
                 is_above = used_bytes > limit_bytes
                 await self._count("memory_limit", reason if is_above else "", began_s)
@@ -297,12 +309,19 @@ class Monitor:
             await self._report(outcome, reason)
 
     async def _restart(self) -> None:
-        """Request the restart of an UNHEALTHY process until the plugin performs it."""
+        """Request the restart of an UNHEALTHY process until the plugin performs it.
+
+        The reported health is not enough for a restart. It may date from before a restart of the
+        agent, a change of the check or a failure of a required program.
+        """
         while True:
             delay_s = RETRY_S
             if self._counts.is_satisfied:  # also if a reload has removed the check that failed
                 await self._report(CheckOutcome.RECOVERED)
-            elif not self._host.has_unmet_requires(self._namespec):
+            elif self._counts.has_failed(
+                resumed_s=self._resumed_s(),
+                has_unmet_requires=self._host.has_unmet_requires(self._namespec),
+            ):
                 done = await self._request("restart_unhealthy", execution=self.run.execution_id)
                 delay_s = float(done.result or RETRY_S)
             await asyncio.sleep(delay_s)
@@ -318,7 +337,11 @@ class Monitor:
             await self._refresh_facts()
         output = bytearray()
         try:
-            async with self._host.slots, asyncio.timeout(check.timeout_s):
+            async with (
+                self._host.slots_by_check[check],
+                self._host.slots,
+                asyncio.timeout(check.timeout_s),
+            ):
                 failure = await self._probe(check, output)
         except TimeoutError:
             failure = f"timed out after {check.timeout_s} s"
@@ -348,6 +371,8 @@ class Monitor:
                 return await self._search_logs(check.target)
             case CheckKind.EXEC:
                 return await self._run_command(check.target, output)
+        if facts.is_ready:  # the plugin has received it before the rule
+            return ""
         if facts.notify == "lost":
             raise AttemptError(_SOCKET_LOST)
         # The plugin records READY=1 itself. A process that got no socket counts as having passed.

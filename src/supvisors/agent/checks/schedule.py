@@ -62,6 +62,19 @@ class FailureCounts:
         self._satisfied.add(element)
         return CheckOutcome.RECOVERED if self.is_satisfied else None
 
+    def skip(self, element: str) -> None:
+        """Record that an element cannot be checked, so that it does not prevent a recovery.
+
+        Failures that it already has still count.
+        """
+        if not self._counts[element]:
+            self._satisfied.add(element)
+
+    def has_failed(self, *, resumed_s: float, has_unmet_requires: bool) -> bool:
+        """Return whether an element has reached its limit. The arguments are those of `fail`."""
+        self._drop_excused(resumed_s, has_unmet_requires=has_unmet_requires)
+        return any(self._counts[element] >= limit for element, limit in self._limits.items())
+
     def fail(
         self, element: str, *, began_s: float, resumed_s: float, has_unmet_requires: bool
     ) -> CheckOutcome | None:
@@ -72,10 +85,13 @@ class FailureCounts:
             resumed_s: the result of `PauseDetector.observe`. Nothing before this time counts.
         """
         self._satisfied.discard(element)
-        if resumed_s != self._resumed_s or has_unmet_requires:
-            self._resumed_s = resumed_s
-            self._counts.clear()
+        self._drop_excused(resumed_s, has_unmet_requires=has_unmet_requires)
         if began_s < resumed_s or has_unmet_requires:
             return None
         self._counts[element] += 1
         return CheckOutcome.FAILED if self._counts[element] >= self._limits[element] else None
+
+    def _drop_excused(self, resumed_s: float, *, has_unmet_requires: bool) -> None:
+        if resumed_s != self._resumed_s or has_unmet_requires:
+            self._resumed_s = resumed_s
+            self._counts.clear()

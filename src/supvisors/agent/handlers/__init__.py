@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import (
     administration,
+    availability,
     backup,
     control,
     explain,
@@ -104,9 +105,11 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "get_warnings": queries.warnings,
     "get_board": queries.summary_info,
     "get_history": queries.history,
+    "get_availability": availability.availability,
     "get_status": queries.status,
     "get_process_facts": explain.process_facts,
     "why": explain.why,
+    "why_application": explain.why_application,
     "start_application": control.start_application,
     "stop_application": control.stop_application,
     "restart_application": control.restart_application,

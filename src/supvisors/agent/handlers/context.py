@@ -22,8 +22,9 @@ from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import ProcessExplanation
+from supvisors.core.view import ProcessExplanation, SlotStatus
 from supvisors.journal import HistoryEntry
+from supvisors.journal.availability import Durations
 from supvisors.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 
 
@@ -121,6 +122,8 @@ class CommandContext:
         preview_removal: returns, for each given host, whether it can be removed safely.
         console: the member that has relayed the call, or '' for a local caller.
         set_log_level: sets the level of this agent's log.
+        availability: see `Availability.of`.
+        why_application: returns the status of each process of an application, by namespec.
     """
 
     make_view: Callable[[], ClusterView]
@@ -139,6 +142,8 @@ class CommandContext:
     backups: BackupFiles | None = None
     console: str = ""
     set_log_level: Callable[[str], None] = lambda _level: None
+    availability: Callable[[str, int], Mapping[int, Durations] | None] = lambda _name, _now_ms: None
+    why_application: Callable[[str], Mapping[str, SlotStatus | None]] = lambda _name: {}
 
     @cached_property
     def view(self) -> ClusterView:

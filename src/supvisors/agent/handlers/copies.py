@@ -1,4 +1,4 @@
-"""Counts the running and the expected instances of each process, for `get_status`."""
+"""Counts the running and the expected instances of each process, for the status and summary."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.control import AGENT, HTTP_SERVER
 from supvisors.agent.handlers.lookup import name_of
-from supvisors.api.results import CopiesBody, CopyBody
+from supvisors.api.results import CopiesBody, CopyBody, CopyCountsBody
+from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import HELD, replica_name
+from supvisors.core.view import HELD, ClusterView, replica_name
 from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState, process_index
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.
@@ -22,7 +23,7 @@ LISTED_MAX: Final = 5
 def copies(context: CommandContext) -> dict[str, CopiesBody]:
     """Return, by namespec, how many instances of each process run and should run, and where."""
     offsets_ms = clock_offsets_ms(context)
-    expectation = _Expectation(context)
+    expectation = _Expectation(context.view, context.rules)
     found: dict[str, CopiesBody] = {}
     for name, group in groupby(context.view.infos, lambda each: each.info.namespec):
         reports = list(group)
@@ -40,6 +41,38 @@ def copies(context: CommandContext) -> dict[str, CopiesBody]:
         names = (name_of(each) for each in context.view.processes if each.addresses == here)
         return {name: found[name] for name in names if name in found}
     return found
+
+
+def copy_counts(view: ClusterView, rules: RuleBook) -> dict[str, CopyCountsBody]:
+    """Return those numbers of `copies` that a client cannot derive from the process statuses.
+
+    A process is left out if all its copies are RUNNING or none is, and if the number that should
+    run is the usual one: as many as there are for a managed process, and undetermined if there are
+    none or it is not managed. A host that sees only a part of the cluster returns nothing.
+    """
+    if view.is_partial:
+        return {}
+    expectation = _Expectation(view, rules)
+    found: dict[str, CopyCountsBody] = {}
+    for name, group in groupby(view.infos, lambda each: each.info.namespec):
+        reports = list(group)
+        present = {e.address: e.info.state for e in reports if e.info.state in PRESENT_STATES}
+        running = sum(state is ProcessState.RUNNING for state in present.values())
+        is_mixed = 0 < running < len(present)
+        is_managed = rules.is_managed(reports[0].info.group)
+        expected = expectation.of(reports, set(present)) if is_managed else None
+        if is_mixed or (is_managed and expected != (len(present) or None)):
+            found[name] = _counts_body(expected, running if is_mixed else None)
+    return found
+
+
+def _counts_body(expected: int | None, running: int | None) -> CopyCountsBody:
+    body: CopyCountsBody = {}
+    if expected is not None:
+        body["expected"] = expected
+    if running is not None:
+        body["running"] = running
+    return body
 
 
 def _copy(report: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> CopyBody:
@@ -61,9 +94,8 @@ def _copy(report: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> CopyBody:
 class _Expectation:
     """Computes how many instances of a process should run, from rules and operator commands."""
 
-    def __init__(self, context: CommandContext) -> None:
-        view = context.view
-        self._rules = context.rules
+    def __init__(self, view: ClusterView, rules: RuleBook) -> None:
+        self._rules = rules
         self._hosts = [each.address_name for each in view.addresses]
         self._labelled = view.labelled
         self._up = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING}

@@ -12,6 +12,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.rules_info import of_application, of_process
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
 from supvisors.model import ExitFacts, HealthState, Transition
@@ -42,6 +43,32 @@ def why(context: CommandContext, named: str) -> object:
         "places": [{"address": address, "refused": reason} for address, reason in found.places],
         "restarts": found.restarts,
         "transitions": [_transition(each, offsets_ms) for each in found.transitions],
+    }
+
+
+def why_application(context: CommandContext, name: str) -> object:
+    """Return the dependencies of each process of an application, and the reason for its state."""
+    found = context.why_application(name)
+    if not found:
+        raise lookup.unknown(
+            "application", name, (p.application_name for p in context.view.processes)
+        )
+    return [_member(context, namespec, status) for namespec, status in found.items()]
+
+
+def _member(context: CommandContext, namespec: str, status: SlotStatus | None) -> dict[str, object]:
+    application, _, process = namespec.partition(":")
+    rule = context.rules.process(application, process)
+    return {
+        "namespec": namespec,
+        "start_sequence": rule.start_sequence,
+        "required": rule.required,
+        "wait_exit": rule.wait_exit,
+        "requires": entries_of(namespec, rule),
+        "state": status.state.value if status else "",
+        "reason": status.reason if status else "",
+        "subject": status.subject if status else "",
+        "why": status.text if status else "",
     }
 
 

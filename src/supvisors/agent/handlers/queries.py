@@ -6,6 +6,7 @@ A status that the event interface also publishes is returned with exactly the sa
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -13,7 +14,8 @@ import msgspec
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
-from supvisors.agent.handlers.copies import copies
+from supvisors.agent.handlers.copies import copies, copy_counts
+from supvisors.agent.handlers.health import health_fields
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
@@ -21,6 +23,7 @@ from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, PlanStatus
 from supvisors.model import (
+    AddressStatus,
     ConciliationStrategy,
     ExitFacts,
     HealthState,
@@ -132,7 +135,7 @@ def status(context: CommandContext) -> object:
     return {
         "supvisors": supvisors_state(context),
         "master": master_address(context),
-        "addresses": all_addresses_info(context),
+        "addresses": [_with_last_heartbeat(context.view, each) for each in context.view.addresses],
         "applications": all_applications_info(context),
         "processes": all_process_info(context),
         "health": [body_as_dict(status) for status in context.view.health],
@@ -144,10 +147,19 @@ def status(context: CommandContext) -> object:
         "rules": dict(context.view.rules),
         "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
+        **health_fields(context.view),
         "copies": copies(context),
         "now_ms": time.time_ns() // NS_PER_MS,
         **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
     }
+
+
+def _with_last_heartbeat(view: ClusterView, status: AddressStatus) -> object:
+    """Return a host's status with the times of its last heartbeat, published or not."""
+    remote_ms, local_ms = view.heartbeats_ms.get(status.address_name, (0, 0))
+    if local_ms > status.local_time_ms:
+        status = replace(status, remote_time_ms=remote_ms, local_time_ms=local_ms)
+    return body_as_dict(status)
 
 
 def _lease(view: ClusterView) -> dict[str, object]:
@@ -158,7 +170,7 @@ def _lease(view: ClusterView) -> dict[str, object]:
     return {"lease": {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}}
 
 
-def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
+def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterSummary:
     """Return the master, quorum, ongoing starts and stops, conflicts and warnings of a view.
 
     The event interface does not publish these parts of the cluster state.
@@ -178,12 +190,15 @@ def cluster_summary(view: ClusterView, stream: str) -> ClusterSummary:
         warnings=view.warnings,
         stream=stream,
         rules=dict(view.rules).get(view.local, ""),
+        managed=tuple(filter(rules.is_managed, (e.application_name for e in view.applications))),
+        copies=copy_counts(view, rules),
+        **health_fields(view),
     )
 
 
 def summary_info(context: CommandContext) -> object:
     """Return the master, ongoing work, conflicts and warnings, and this agent's event stream ID."""
-    found = msgspec.to_builtins(cluster_summary(context.view, context.stream))
+    found = msgspec.to_builtins(cluster_summary(context.view, context.rules, context.stream))
     del found["agent"]
     return found
 

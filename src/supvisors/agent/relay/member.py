@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation
+from supvisors.agent.handlers.health import with_member_warnings
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
 from supvisors.agent.relay.service import OWN_COMMANDS, UNKNOWN_OUTCOME
@@ -145,10 +146,10 @@ class MemberCommands:
         summary = self._follower.summary
         if summary is None:
             return None
-        warnings = (*summary.warnings, *self._local_status()[0])
+        fields = with_member_warnings(msgspec.structs.asdict(summary), self._local_status()[0])
         address = self._address
         stream = self._stream()
-        return msgspec.structs.replace(summary, address=address, stream=stream, warnings=warnings)
+        return msgspec.structs.replace(summary, address=address, stream=stream, **fields)
 
     def _is_local(self, call: Invocation) -> bool:
         position = _ADDRESS_POSITIONS.get(call.method)
@@ -193,7 +194,7 @@ class MemberCommands:
         warnings, notes, cluster = self._local_status()
         if method == "get_warnings":
             return [*result, *warnings]
-        result["warnings"] = list(dict.fromkeys([*result["warnings"], *warnings]))
+        result.update(with_member_warnings(result, warnings))
         if method == "get_board":
             return {**result, "address": self._address, "stream": self._stream()}
         cluster = {**result["cluster"], **cluster, "through": director}

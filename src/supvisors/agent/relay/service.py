@@ -53,6 +53,7 @@ OWN_COMMANDS: Final = frozenset(
         "start_args",
         "change_log_level",
         "get_statistics_history",
+        "get_availability",
         "get_hooks",
         "test_hook",
         "open_session",

@@ -48,7 +48,7 @@ def stats(
 
     By default, all RUNNING hosts and their programs are shown. The figures of a program include its
     child processes. CPU usage is a percentage of one processor for a program, and of all
-    processors for a host. The history of another host begins when it is first requested.
+    processors for a host.
     """
     supervisord = server.find_server(conf)
     hosts = _hosts(supervisord, names or [])

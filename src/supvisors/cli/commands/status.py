@@ -23,7 +23,7 @@ from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
-from supvisors.cli.show.console import BAD, BUSY, QUIET
+from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
@@ -79,6 +79,8 @@ def status(
     conf: ConfOption = None,
 ) -> int:
     """Show the state of all hosts and programs, and any warnings.
+
+    The first line and the column HEALTH show Healthy, Progressing, Degraded or Down.
 
     The output lists the hosts, applications and processes, then the starts and stops in progress,
     then the warnings. COPIES is the number of running copies of a process, followed by the expected
@@ -144,7 +146,12 @@ def show_status(
     """
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
-    console.print(Text.assemble("Supvisors  ", state_text(found["supvisors"]), "  ", leader))
+    # An older agent sends no health status.
+    level = [_level_text(found["cluster_health"]) + "  "] if "cluster_health" in found else []
+    console.print(
+        Text.assemble("Supvisors  ", *level, state_text(found["supvisors"]), "  ", leader)
+    )
+    levels = found.get("application_health", {})
     if "cluster" in found:
         console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
@@ -173,9 +180,14 @@ def show_status(
     )
     print_table(
         console,
-        ("APPLICATION", "STATE", "FAILURES"),
+        ("APPLICATION", "HEALTH", "STATE", "FAILURES"),
         (
-            (printable(body["application_name"]), state_text(body), _failures(body))
+            (
+                printable(name := body["application_name"]),
+                _level_text(levels.get(name, "")),
+                state_text(body),
+                _failures(body),
+            )
             for body in found["applications"]
             if body["application_name"] not in hidden
         ),
@@ -198,12 +210,25 @@ def show_status(
     )
     print_plans(console, found["plans"])
     notes = found.get("notes", ())
-    if notes or found["warnings"]:
+    # Other problems would only repeat their one warning.
+    summaries = [
+        each["title"]
+        for each in found.get("problems", ())
+        if any(each["subject"] != f"process:{one['namespec']}" for one in each["processes"])
+    ]
+    if notes or summaries or found["warnings"]:
         console.print()
     for note in notes:
         console.print(Text(f"note: {printable(note)}", QUIET))
+    for title in summaries:
+        console.print(Text(f"problem: {printable(title)}", BAD))
     for warning in found["warnings"]:
         console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
+
+
+def _level_text(level: str) -> Text:
+    """Return a health status, such as Degraded, in its colour."""
+    return Text(printable(level), STYLES.get(level, BUSY))
 
 
 def _copies_of(found: Body, process: Body) -> Body:

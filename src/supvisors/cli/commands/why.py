@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
+import typer
 from rich.console import Console
 from rich.text import Text
 
@@ -38,7 +39,14 @@ _INTENT_TEXTS: Final = {
 }
 
 
-def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+def why(
+    name: NameArgument,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+    brief: Annotated[
+        bool, typer.Option("--brief", help="Show one line for each process of an application.")
+    ] = False,
+) -> None:
     """Explain why a program is in its current state.
 
     The output shows the fact that decides its state and how to change it, the program's rule,
@@ -46,6 +54,9 @@ def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None
     its recent state changes with their causes. For an application, each process is shown in turn;
     with --json, as a separate object.
     """
+    if brief:
+        _why_briefly(name, as_json, conf)
+        return
     with connected(conf, programs=[name]) as supervisord:
         reports = [server.call_rpc(supervisord, "why", each) for each in expand(supervisord, name)]
     with suppress_broken_pipe():
@@ -56,6 +67,18 @@ def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None
             if number:
                 print()
             show_why(open_console(), found)
+
+
+def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
+    with connected(conf, programs=[application]) as supervisord:
+        found = server.call_rpc(supervisord, "why_application", application)
+    found.sort(key=lambda each: (each["start_sequence"] <= 0, each["start_sequence"]))
+    rows = [(each["namespec"], str(each["start_sequence"]), each["why"]) for each in found]
+    with suppress_broken_pipe():
+        if as_json:
+            print(json.dumps(found, indent=2))
+        else:
+            print_table(open_console(), ("PROCESS", "SEQUENCE", "WHY"), rows, is_first=True)
 
 
 def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:

@@ -27,7 +27,7 @@ from rich.text import Text
 from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
 from supvisors.cli.demo.servers import PROGRAM, find_server
-from supvisors.cli.demo.shop import add_token, configure_shop
+from supvisors.cli.demo.shop import NARRATION_FILE, add_token, configure_shop
 from supvisors.cli.demo.tour import DEMO_USER, STEP_TIMEOUT_S, DemoTour
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
@@ -137,12 +137,14 @@ async def _tour_in_web_ui(
     url = f"http://127.0.0.1:{first.http_port}"
     link = f"{url}/#token={add_token(running, 'visitor')}"
     async with Commands(url, token=add_token(running, DEMO_USER)) as client:
-        tour = DemoTour(running, client, partial(_announce, console), pause_s, has_web_ui=True)
+        tour = DemoTour(
+            running, client, partial(_narrate, console, first), pause_s, has_web_ui=True
+        )
         await _wait_for_agent(tour, running)  # the link must work as soon as it is printed
         console.print(
             f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
             "Look at 'Problems' first: office:printer cannot start. Click a process name to\n"
-            "see where it runs, why, and its output. The demo describes each step below.\n"
+            "see where it runs, why, and its output. Each step is described there and below.\n"
             "Before the first step, it waits a while for you to open the web UI.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
             "Ctrl-C ends the demo.\n",
@@ -213,6 +215,13 @@ async def _wait_for_agent(tour: DemoTour, running: Sequence[SupervisordHost]) ->
 
 def _announce(console: Console, sentence: str) -> None:
     console.print(Text(f"{clock_text()}  >>>>>>>>>>>  {sentence}", "bold cyan"))
+
+
+def _narrate(console: Console, first: SupervisordHost, sentence: str) -> None:
+    """Print a sentence, and show it in the web UI."""
+    _announce(console, sentence)
+    with (first.directory / NARRATION_FILE).open("a", encoding="utf-8") as file:
+        print(sentence, file=file)
 
 
 def _print_title(console: Console, running: Sequence[SupervisordHost]) -> None:

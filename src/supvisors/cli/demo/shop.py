@@ -87,6 +87,17 @@ RULES: Final = """\
 </root>
 """
 
+#: The file with the tour's messages, in the directory of the first host.
+NARRATION_FILE: Final = "narration.txt"
+#: The web UI shows the log of this program as the narration (`page/src/main.tsx`).
+_NARRATOR: Final = f"""
+[group:supvisors_demo]
+programs = narrator
+
+[program:narrator]
+command = tail -n +1 -f %(here)s/{NARRATION_FILE}
+startsecs = 0"""
+
 
 def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: bool) -> str:
     """Write the rules file of a host, and return its further options and program sections.
@@ -110,6 +121,11 @@ def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: b
             lines += ["", f"[program:{name}]", f"command = {command}", "autostart = false"]
             lines += ["startretries = 0", "stopasgroup = true", "stopwaitsecs = 1"]
             lines += {"loader": ["startsecs = 0"], "printer": ["startsecs = 10"]}.get(name, [])
+    if has_web_ui and host.name == names[0]:
+        (host.directory / NARRATION_FILE).write_text(
+            "Welcome to the demo. Look at the problems first: office:printer cannot start.\n"
+        )
+        lines.append(_NARRATOR)
     return "\n".join([*lines, ""])
 
 

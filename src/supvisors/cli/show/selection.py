@@ -21,6 +21,7 @@ from supvisors.cli.show.health import FAILED_HEALTH_NAMES
 from supvisors.cli.show.tables import Body
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
+_FAILED_LEVELS: Final = frozenset({"Degraded", "Down"})
 
 
 def select(
@@ -52,9 +53,16 @@ def select(
         groups = {name.partition(":")[0] for name in on_hosts}
         _filter(part, addresses.__contains__, groups.__contains__, lambda name, _: name in on_hosts)
     if names or addresses:
-        part["warnings"] = _warnings(status, {*names, *addresses})
+        selected = {*names, *addresses}
+        part["warnings"] = _warnings(status, selected)
+        if "problems" in status:
+            part["problems"] = [each for each in status["problems"] if _concerns(each, selected)]
     if failed:
         _filter_failed(part)
+    if "application_health" in status:
+        shown = {body["application_name"] for body in part["applications"]}
+        levels = status["application_health"].items()
+        part["application_health"] = {name: level for name, level in levels if name in shown}
     kept = set(map(namespec_of, part["processes"]))
     part["copies"] = {name: each for name, each in status["copies"].items() if name in kept}
     if "health" in status:
@@ -93,7 +101,11 @@ def _filter_failed(part: dict[str, Any]) -> None:
         if body["statename"] != "RUNNING" or is_mentioned(body["address_name"], others)
     ]
     part["applications"] = [
-        body for body in part["applications"] if body["major_failure"] or body["minor_failure"]
+        body
+        for body in part["applications"]
+        if body["major_failure"]
+        or body["minor_failure"]
+        or part.get("application_health", {}).get(body["application_name"]) in _FAILED_LEVELS
     ]
     part["processes"] = [
         body
@@ -101,6 +113,17 @@ def _filter_failed(part: dict[str, Any]) -> None:
         if body["statename"] in _FAILED or not body["expected_exit"] or namespec_of(body) in warned
     ]
     part["plans"] = []
+
+
+def _concerns(problem: Body, selected: Collection[str]) -> bool:
+    """Return whether a problem involves a selected name, or has no subject."""
+    subject = problem["subject"].partition(":")[2]
+    processes = problem["processes"]
+    names = {subject, *(each["address"] for each in processes)}
+    namespecs = [each["namespec"] for each in processes]
+    return not subject or any(
+        name in names or any(matches_name(name, each) for each in namespecs) for name in selected
+    )
 
 
 def _warnings(status: Body, selected: Iterable[str]) -> list[str]:

@@ -17,6 +17,7 @@ from supvisors.cli.remote.names import is_process
 from supvisors.cli.remote.server import call_rpc
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, PortReader, now_s
+from supvisors.cli.top.usage import UsageReader
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
 
@@ -43,6 +44,7 @@ _NO_RESPONSE_YET: Final = "the agent has not responded yet"
 _EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
+    cluster_health="Down", application_health={}, problems=[], managed=[], copies={},
 )  # fmt: skip
 
 
@@ -60,6 +62,7 @@ class AgentClient:
     Attributes:
         summary: the latest cluster summary. Its `address` is '' until the first one arrives.
         history: batches of history entries, which may overlap.
+        usage: the CPU and memory use of hosts and processes.
     """
 
     def __init__(self, server: Server | str, reader: PortReader, *, is_read_only: bool) -> None:
@@ -72,6 +75,7 @@ class AgentClient:
         self._stale_at_s = math.inf
         self._history_polled_s = now_s() - HISTORY_S
         self._poller = Poller(self._poll)
+        self.usage = UsageReader(self.call_rpc)
 
     @property
     def problem(self) -> str:
@@ -118,6 +122,7 @@ class AgentClient:
 
     def close(self) -> None:
         self._poller.close()
+        self.usage.close()
 
     def _execute(self, action: str, name: str, host: str, stream: str) -> str:
         assert isinstance(self._server, Server)

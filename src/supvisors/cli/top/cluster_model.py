@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import Counter
+from collections.abc import Iterable
 from itertools import zip_longest
+from typing import Final
 
 from supvisors.cli.show.health import least_healthy_host
 from supvisors.cli.top.agent_client import AgentClient
-from supvisors.cli.top.port_reader import LIVE, PortReader
+from supvisors.cli.top.port_reader import LIVE, PortReader, now_s
 from supvisors.cli.top.text import natural_key
 from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
 from supvisors.model import (
@@ -24,6 +26,9 @@ from supvisors.model import (
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
+#: The figures of a row are left out if showing them would mean polling more hosts than this.
+ROW_HOSTS_MAX: Final = 16
+
 
 class SortedProcesses:
     """The sort order, search texts and counts of the processes.
@@ -31,19 +36,21 @@ class SortedProcesses:
     Attributes:
         names: the namespecs, in natural order.
         groups: the application names, in natural order.
+        changed_s: by namespec, when the last status arrived, by `now_s`.
         search_text: by namespec, the text that a filter searches.
         failed: the namespecs of the processes that have failed.
         on_host: the number of processes on each host.
-        in_group: the number of processes in each application.
+        in_group: the namespecs of the processes in each application.
         running_in_group: the number of RUNNING processes in each application.
     """
 
     def __init__(self, cluster: Cluster) -> None:
         self._statuses = dict(cluster.processes)
+        self.changed_s = dict.fromkeys(self._statuses, now_s())
         self.search_text: dict[str, str] = {}
         self.failed: set[str] = set()
         self.on_host: Counter[str] = Counter()
-        self.in_group: Counter[str] = Counter()
+        self.in_group: dict[str, set[str]] = {}
         self.running_in_group: Counter[str] = Counter()
         for name, status in self._statuses.items():
             self._add_to_indexes(name, status)
@@ -59,29 +66,31 @@ class SortedProcesses:
         else:
             insort(self.names, name, key=natural_key)
         self._statuses[name] = status
+        self.changed_s[name] = now_s()
         self._add_to_indexes(name, status)
 
     def remove(self, name: str) -> None:
         status = self._statuses.pop(name)
         self._remove_from_indexes(name, status)
-        del self.search_text[name]
+        del self.search_text[name], self.changed_s[name]
         del self.names[bisect_left(self.names, natural_key(name), key=natural_key)]
         if not self.in_group[group := status.application_name]:
             del self.in_group[group], self.running_in_group[group]
             self.groups.remove(group)
 
     def _add_to_indexes(self, name: str, status: ProcessStatus) -> None:
+        self.in_group.setdefault(status.application_name, set()).add(name)
         self.search_text[name] = " ".join((name, status.state.name, *status.addresses)).casefold()
         if has_failed(status.state, status.expected_exit):
             self.failed.add(name)
         self._count(status, 1)
 
     def _remove_from_indexes(self, name: str, status: ProcessStatus) -> None:
+        self.in_group[status.application_name].discard(name)
         self.failed.discard(name)
         self._count(status, -1)
 
     def _count(self, status: ProcessStatus, step: int) -> None:
-        self.in_group[status.application_name] += step
         if status.state is ProcessState.RUNNING:
             self.running_in_group[status.application_name] += step
         for address in status.addresses:
@@ -146,6 +155,36 @@ class ClusterModel:
         by_host = self.cluster.health[name]
         names = {host: each.state.name for host, each in by_host.items()}
         return by_host.get(least_healthy_host(statename, names))
+
+    def health_level(self, application: str = "") -> str:
+        """Return the health status of an application or else of the cluster; '' if unknown."""
+        if self.summary_problem:
+            return ""
+        levels = self.summary["application_health"]
+        return levels.get(application, "") if application else self.summary["cluster_health"]
+
+    def usage_of(self, names: Iterable[str], *, is_shown: bool) -> tuple[float, int] | None:
+        """Return the CPU percentage and memory bytes of the reachable copies of some processes.
+
+        The result is None if no copy runs, or if one was not measured since its process last
+        changed. So neither a partial sum nor the figure of an earlier run is ever shown.
+        """
+        copies = [
+            (name, host)
+            for name in names
+            for host in self.cluster.processes[name].addresses
+            if host not in self.down_hosts
+        ]
+        if not self.is_live or (is_shown and len({host for _, host in copies}) > ROW_HOSTS_MAX):
+            return None
+        samples = [
+            self.agent.usage.process(name, host, self.index.changed_s[name], is_shown=is_shown)
+            for name, host in copies
+        ]
+        known = [each for each in samples if each is not None]
+        if not known or len(known) < len(samples):
+            return None
+        return sum(e["cpu_percent"] for e in known), sum(e["memory_bytes"] for e in known)
 
     def dismiss_notice(self) -> None:
         self.notice = ""

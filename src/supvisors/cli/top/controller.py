@@ -101,6 +101,8 @@ class Controller:
                 self._open(None)
                 before = self.view.filter
                 self.view.set_filter(replace(before, only_problems=not before.only_problems))
+            case "o" | "O":
+                self._sort(reverses=key == "O")
             case "?":
                 self._open(KeysPanel())
             case "escape":
@@ -109,6 +111,10 @@ class Controller:
                 self._open(self.panel.other_channel())
             case "enter" | "l" | "w" | "s" | "x" | "r" | "m" | "c":
                 self._apply(key, (self.panel or self.view).subject)
+
+    def _sort(self, *, reverses: bool) -> None:
+        if not self.view.sort(reverses=reverses):
+            self.hint = "Only Hosts, Applications and Processes can be sorted"
 
     def _apply(self, key: str, subject: Subject | None) -> None:
         agent = self.model.agent

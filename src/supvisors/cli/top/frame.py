@@ -23,6 +23,7 @@ from supvisors.cli.top.text import (
     Span,
     fit,
     justify,
+    level_span,
     plain,
     state_span,
     width_of,
@@ -69,6 +70,7 @@ def _header(model: ClusterModel, width: int) -> Line:
     summary = model.summary
     master = (f"★ {summary['master']}", BOLD) if summary["master"] else ("no master", BAD)
     parts = [
+        *([level_span(model.health_level())] if model.health_level() else []),
         state_span(status.state) if status is not None else ("? UNKNOWN", BUSY),
         ("★ ?", QUIET) if model.summary_problem else master,
         (f"{hosts - len(model.down_hosts)}/{hosts} hosts", BAD if model.down_hosts else ""),
@@ -100,6 +102,7 @@ def _filter(controller: Controller, width: int) -> Line:
     left = (
         (f"/ {typed}", BOLD) if typed else ("/ filter", QUIET),
         ("  · only problems" if view.filter.only_problems else "", BOLD),
+        (view.order_text(), BOLD),
     )
     right = (
         (f"{view.position_text()}   ", QUIET),

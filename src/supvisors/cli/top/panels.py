@@ -21,7 +21,7 @@ from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, now_s
-from supvisors.cli.top.tables import TABLE_OF, ProcessRows, Subject
+from supvisors.cli.top.tables import TABLE_OF, ProcessRows, Subject, failure_span
 from supvisors.cli.top.text import (
     BOLD,
     Line,
@@ -44,6 +44,7 @@ KEYS: Final = (
     ("j k ↓ ↑", "move the selection; also PageDown, PageUp, Home, End"),
     ("/", "filter by name, state or host"),
     ("e", "show only problems"),
+    ("o O", "sort by the next column; reverse the order"),
     ("Enter", "show the details of the selected row"),
     ("Esc", "close the panel, or clear the filter"),
     ("l", "follow the log; Tab switches between stdout and stderr"),
@@ -140,6 +141,8 @@ class DetailPanel(Panel):
             cells["Last exit"] = exit_text(model.cluster.facts.get(name, ProcessFacts())), ""
         if (facts := model.cluster.facts.get(name)) is not None:
             cells["Cause"] = facts.reason, ""
+        if self._kind == "application" and name in model.cluster.applications:
+            cells["Failure"] = failure_span(model.cluster.applications[name])
         cells["Requested"] = model.intents.get((self._kind, name), ""), ""
         yield from ((label, span) for label, span in cells.items() if span[0])
         for host, health in sorted(model.cluster.health.get(name, {}).items()):

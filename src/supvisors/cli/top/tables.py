@@ -22,22 +22,29 @@ from supvisors.cli.top.text import (
     Span,
     age_text,
     cell,
+    level_span,
     natural_key,
+    size_text,
     state_span,
     time_text,
 )
 from supvisors.cli.top.timeline import TimelineEntry, exit_text
-from supvisors.model import FAILED_HEALTH, ProcessFacts
+from supvisors.model import FAILED_HEALTH, ApplicationStatus, HealthLevel, ProcessFacts
 
 Row = TypeVar("Row")
 #: The subject of a row: `host`, `application` or `process` with a name, or `text` with a message.
 Subject = tuple[str, str]
 #: A column's title, its width on a terminal of 80 cells, and its width on one of 160 or more. The
-#: last column takes the remaining space.
+#: last column takes the remaining space. Any other column with a narrow width of 0 is shown only
+#: on a wide terminal.
 Column = tuple[str, int, int]
+#: The value by which a row is sorted, or None if it is unknown.
+Rank = float | str | tuple[object, ...] | None
 
 NAME: Final = ("Name", 23, 44)
 STATE: Final = ("State", 12, 14)
+CPU: Final = ("CPU%", 5, 8)
+MEMORY: Final = ("Memory", 7, 10)
 LAST_EXIT: Final = ("Last exit", 0, 0)
 #: The columns of the process tables that change while any process has a health state.
 _WITH_HEALTH: Final[dict[Column, Column]] = {
@@ -45,7 +52,12 @@ _WITH_HEALTH: Final[dict[Column, Column]] = {
     LAST_EXIT: ("Health or last exit", 0, 0),
 }
 REMOVED: Final = ("— removed", QUIET)
-_BAR_CELLS: Final = 10
+#: The columns that are first sorted in descending order.
+LARGEST_FIRST: Final = frozenset({"CPU%", "Memory", "Loading", "Processes", "Restarts", "Health"})
+_UNKNOWN: Final = ("—", QUIET)
+_BAR_CELLS: Final = 5
+_WIDE_CELLS: Final = 110
+_SEVERITY: Final = {level.value: rank for rank, level in enumerate(HealthLevel)}
 
 
 class ViewTable(ABC, Generic[Row]):
@@ -57,6 +69,8 @@ class ViewTable(ABC, Generic[Row]):
     #: Whether the rows depend on the cluster summary.
     needs_summary: ClassVar[bool] = False
     shows_health: ClassVar[bool] = False
+    #: The titles of the columns that `rank` knows.
+    sortable: ClassVar[tuple[str, ...]] = ()
 
     def __init__(self, model: ClusterModel) -> None:
         self.model = model
@@ -69,6 +83,10 @@ class ViewTable(ABC, Generic[Row]):
 
     @abstractmethod
     def subject(self, row: Row) -> Subject: ...
+
+    def rank(self, row: Row, title: str) -> Rank:
+        """Return the value of an existing row in one of the `sortable` columns."""
+        raise NotImplementedError
 
     def problem_rows(self) -> Collection[Row]:
         """Return the rows that have a problem. By default, all rows do."""
@@ -98,17 +116,55 @@ class ViewTable(ABC, Generic[Row]):
     def _laid_out(self, cells: Line, width: int) -> Line:
         share = min(1.0, max(-0.3, (width - 78) / 80))
         fixed = [
-            cell(text, narrow + int((wide - narrow) * share), style)
+            cell(text, narrow + int((wide - narrow) * share) if narrow else wide, style)
+            if narrow or width >= _WIDE_CELLS
+            else ("", "")
             for (text, style), (_, narrow, wide) in zip(cells, self._layout()[:-1], strict=False)
         ]
         return (*fixed, *cells[len(fixed) :])
+
+
+def failure_span(status: ApplicationStatus) -> Span:
+    """Format the failure flags of an application; the text is empty if it has none."""
+    minor = "minor failure" if status.minor_failure else ""
+    return ("major failure", BAD) if status.major_failure else (minor, BUSY)
+
+
+def _usage_cells(usage: tuple[float, int] | None) -> Line:
+    if usage is None:
+        return _UNKNOWN, _UNKNOWN
+    cpu_percent, memory_bytes = usage
+    return (f"{cpu_percent:.1f}"[:4].rstrip(".").rjust(4), ""), (
+        f"{size_text(memory_bytes):>6}",
+        "",
+    )
+
+
+def _usage_rank(usage: tuple[float, int] | None, title: str) -> Rank:
+    return None if usage is None else usage[title == MEMORY[0]]
 
 
 class HostRows(ViewTable[str]):
     """The table of hosts in `supvisors top`."""
 
     title = "Hosts"
-    columns = (NAME, STATE, ("Loading", 18, 20), ("Processes", 10, 12), ("Notes", 0, 0))
+    columns = (NAME, STATE, ("Loading", 13, 15), ("Processes", 0, 12), CPU, MEMORY, ("Notes", 0, 0))
+    sortable = ("CPU%", "Memory", "State", "Loading", "Processes")
+
+    def rank(self, row: str, title: str) -> Rank:
+        host = self.model.cluster.addresses[row]
+        match title:
+            case "State":
+                return row not in self.model.down_hosts, host.state.name
+            case "Loading":
+                return host.loading
+            case "Processes":
+                return self.model.index.on_host[row]
+        return self._percentages(row, is_shown=False)[title == MEMORY[0]]
+
+    def search_text(self, row: str) -> str:
+        state = self.model.cluster.addresses[row].state.name
+        return f"{row} {state} {self._notes(row)}".casefold()
 
     def rows(self) -> Sequence[str]:
         return sorted(self.model.cluster.addresses, key=natural_key)
@@ -124,6 +180,32 @@ class HostRows(ViewTable[str]):
         if (host := model.cluster.addresses.get(row)) is None:
             return (row, ""), REMOVED
         bar = "█" * round(host.loading * _BAR_CELLS / 100)
+        cpu, memory = self._percentages(row, is_shown=True)
+        return (
+            (row, ""),
+            state_span(host.state),
+            (f"{bar:░<{_BAR_CELLS}} {host.loading:3} %", ""),
+            (f"{model.index.on_host[row]:,}", ""),
+            _UNKNOWN if cpu is None else (f"{cpu:4.0f}", ""),
+            _UNKNOWN if memory is None else (f"{memory:4.0f} %", ""),
+            (self._notes(row), BUSY),
+        )
+
+    def _percentages(self, row: str, *, is_shown: bool) -> tuple[float | None, float | None]:
+        """Return the CPU and memory use of a host; each is None if it is unknown."""
+        model = self.model
+        is_reachable = model.is_live and row not in model.down_hosts
+        sample = model.agent.usage.host(row, is_shown=is_shown) if is_reachable else None
+        if sample is None:
+            return None, None
+        total_bytes = sample["memory_total_bytes"]
+        return (
+            None if "cpu_percent" in sample["unavailable"] else sample["cpu_percent"],
+            100 * sample["memory_used_bytes"] / total_bytes if total_bytes else None,
+        )
+
+    def _notes(self, row: str) -> str:
+        model = self.model
         notes = {
             LAST_KNOWN: row in model.down_hosts or not model.is_live,
             "★ master": row == model.summary["master"],
@@ -131,20 +213,30 @@ class HostRows(ViewTable[str]):
             "fenced": row in model.summary["fenced"],
             "absent": row in model.summary["absent"],
         }
-        return (
-            (row, ""),
-            state_span(host.state),
-            (f"{bar:░<{_BAR_CELLS}} {host.loading:3} %", ""),
-            (f"{model.index.on_host[row]:,}", ""),
-            (", ".join(note for note, applies in notes.items() if applies), BUSY),
-        )
+        return ", ".join(note for note, applies in notes.items() if applies)
 
 
 class ApplicationRows(ViewTable[str]):
     """The table of applications in `supvisors top`."""
 
     title = "Applications"
-    columns = (NAME, STATE, ("Running", 18, 20), ("Failure", 0, 0))
+    columns = (NAME, STATE, ("Health", 15, 17), ("Running", 16, 20), CPU, MEMORY, ("", 0, 0))
+    sortable = ("CPU%", "Memory", "Health", "State")
+
+    def rank(self, row: str, title: str) -> Rank:
+        match title:
+            case "Health":
+                return _SEVERITY.get(self.model.health_level(row))
+            case "State":
+                return self.model.cluster.applications[row].state.name
+        return _usage_rank(
+            self.model.usage_of(self.model.index.in_group[row], is_shown=False), title
+        )
+
+    def search_text(self, row: str) -> str:
+        status = self.model.cluster.applications[row]
+        words = (row, status.state.name, self.model.health_level(row), failure_span(status)[0])
+        return " ".join(words).casefold()
 
     def rows(self) -> Sequence[str]:
         known = self.model.cluster.applications
@@ -152,7 +244,12 @@ class ApplicationRows(ViewTable[str]):
 
     def problem_rows(self) -> Collection[str]:
         known = self.model.cluster.applications
-        return {name for name, each in known.items() if each.major_failure or each.minor_failure}
+        failing = (HealthLevel.DEGRADED, HealthLevel.DOWN)
+        return {
+            name
+            for name, each in known.items()
+            if each.major_failure or each.minor_failure or self.model.health_level(name) in failing
+        }
 
     def subject(self, row: str) -> Subject:
         return "application", row
@@ -161,12 +258,14 @@ class ApplicationRows(ViewTable[str]):
         if (status := self.model.cluster.applications.get(row)) is None:
             return (row, ""), REMOVED
         index = self.model.index
-        minor = "minor failure" if status.minor_failure else ""
+        names = index.in_group.get(row, ())
+        level = self.model.health_level(row)
         return (
             (row, ""),
             state_span(status.state),
-            (f"{index.running_in_group[row]:,} of {index.in_group[row]:,}", ""),
-            ("major failure", BAD) if status.major_failure else (minor, BUSY),
+            level_span(level) if level else failure_span(status),
+            (f"{index.running_in_group[row]:,} of {len(names):,}", ""),
+            *_usage_cells(self.model.usage_of(names, is_shown=True)),
         )
 
 
@@ -177,12 +276,29 @@ class ProcessRows(ViewTable[str]):
     columns: ClassVar[tuple[Column, ...]] = (
         NAME,
         STATE,
-        ("Hosts", 12, 32),
-        ("Since", 12, 13),
-        ("Restarts", 10, 11),
+        ("Hosts", 11, 28),
+        ("Since", 11, 12),
+        CPU,
+        MEMORY,
+        ("Restarts", 0, 10),
         LAST_EXIT,
     )
     shows_health = True
+    sortable: ClassVar[tuple[str, ...]] = ("CPU%", "Memory", "State", "Hosts", "Since", "Restarts")
+
+    def rank(self, row: str, title: str) -> Rank:
+        model = self.model
+        status = model.cluster.processes[row]
+        match title:
+            case "State":
+                return row not in model.index.failed, status.state.name
+            case "Hosts":
+                return natural_key(status.addresses[0]) if status.addresses else None
+            case "Since":
+                return -status.last_event_time_s or None
+            case "Restarts":
+                return model.cluster.facts[row].restarts if row in model.cluster.facts else 0
+        return _usage_rank(model.usage_of((row,), is_shown=False), title)
 
     def rows(self) -> Sequence[str]:
         return self.model.index.names
@@ -228,6 +344,7 @@ class ProcessRows(ViewTable[str]):
             state,
             (self._format_hosts(status.addresses), ""),
             since,
+            *_usage_cells(model.usage_of((row,), is_shown=True)),
             (f"{facts.restarts:,}", "" if facts.restarts else QUIET),
             (remark, ""),
         )
@@ -242,6 +359,7 @@ class ConflictRows(ProcessRows):
 
     title = "Conflicts"
     columns = (NAME, STATE, ("Hosts", 30, 60), ("Since", 0, 0))
+    sortable = ()
     when_empty = "No conflicts"
     needs_summary = True
 
@@ -354,7 +472,11 @@ class ProblemRows(ViewTable[Subject]):
         if not why and (facts := self.model.cluster.facts.get(name)) is not None:
             why = " · ".join(filter(None, (exit_text(facts), facts.reason)))
         name_and_state = cells[:2]
-        if why and kind != "application":
+        if kind == "application":
+            status = self.model.cluster.applications.get(name)
+            failure = failure_span(status) if status is not None else ("", "")
+            return (*name_and_state, *((failure,) if failure[0] else cells[2:3]))
+        if why:
             return (*name_and_state, (why, ""))
         # Use the row's last column as the reason. A removed row has no further columns.
         return (*name_and_state, *cells[2:][-1:])

@@ -30,6 +30,12 @@ _SYMBOLS: Final = {
     **dict.fromkeys(("FATAL", "SILENT", "ISOLATED"), _FAILED),
     "UNKNOWN": ("?", BUSY),
 }
+_LEVELS: Final = {
+    "Healthy": ("●", GOOD),
+    "Progressing": ("◐", BUSY),
+    "Degraded": ("▲", BUSY),
+    "Down": _FAILED,
+}
 _UNITS_S: Final = (("d", 86_400), ("h", 3_600), ("min", 60))
 _NUMBER: Final = re.compile(r"[0-9]+")
 
@@ -95,6 +101,21 @@ def state_span(state: IntEnum, is_expected: bool = True) -> Span:
     """Format a state as a symbol and a name, so that it is readable without colour."""
     symbol, style = _SYMBOLS.get(state.name, ("◐", BUSY)) if is_expected else _FAILED
     return f"{symbol} {state.name}", style
+
+
+def level_span(level: str) -> Span:
+    """Format a health status, such as Degraded, as a symbol and a name."""
+    symbol, style = _LEVELS.get(level, ("?", BUSY))
+    return f"{symbol} {level}", style
+
+
+def size_text(size_bytes: float) -> str:
+    """Format a size in at most 6 cells, with the decimal units of `supvisors stats`."""
+    for unit in ("kB", "MB", "GB"):
+        size_bytes /= 1000
+        if round(size_bytes) < 1000:
+            return f"{size_bytes:.{1 if round(size_bytes, 1) < 10 else 0}f} {unit}"
+    return f"{size_bytes / 1000:.1f} TB"
 
 
 def age_text(age_s: float) -> str:

@@ -61,6 +61,13 @@ class ScreenView(ABC):
     def position_text(self) -> str:
         return ""
 
+    def order_text(self) -> str:
+        return ""
+
+    def sort(self, *, reverses: bool) -> bool:
+        """Sort by the next column, or reverse the order. Return whether the view can be sorted."""
+        return False
+
     def move(self, step: int) -> None:
         if self._rows:
             begin = -1 if self._selected is None else self._index
@@ -86,6 +93,37 @@ class TableView(ScreenView):
     def __init__(self, table: ViewTable[Any]) -> None:
         super().__init__(table.title)
         self._table = table
+        #: The title of the column that sorts the rows, or '' for the table's own order.
+        self._order = ""
+        self._is_reversed = False
+
+    def order_text(self) -> str:
+        if not (self._order or self._is_reversed):
+            return ""
+        return f"  · by {self._order or 'Name'} {'↓' if self._is_descending else '↑'}"
+
+    def sort(self, *, reverses: bool) -> bool:
+        orders = ("", *self._table.sortable)
+        if not self._table.sortable:
+            return False
+        self._is_reversed = reverses and not self._is_reversed
+        if not reverses:
+            self._order = orders[(orders.index(self._order) + 1) % len(orders)]
+        self.set_filter(self.filter)
+        return True
+
+    @property
+    def _is_descending(self) -> bool:
+        return (self._order in tables.LARGEST_FIRST) != self._is_reversed
+
+    def _sorted(self, rows: list[Any]) -> list[Any]:
+        """Equal rows stay in the order of their names, and those without a value come last."""
+        if not self._order:
+            return rows[::-1] if self._is_reversed else rows
+        ranks: dict[Any, Any] = {row: self._table.rank(row, self._order) for row in rows}
+        known = (row for row in rows if ranks[row] is not None)
+        unknown = (row for row in rows if ranks[row] is None)
+        return [*sorted(known, key=ranks.__getitem__, reverse=self._is_descending), *unknown]
 
     @property
     def subject(self) -> Subject | None:
@@ -111,7 +149,7 @@ class TableView(ScreenView):
     def _load(self) -> None:
         all_rows = self._table.rows()
         before = self._rows
-        self._rows = self.filter.apply(self._table, all_rows)
+        self._rows = self._sorted(self.filter.apply(self._table, all_rows))
         self.counts = len(self._rows), len(all_rows)
         if self._selected is not None:
             if self._selected not in self._rows:
@@ -221,7 +259,7 @@ def _separator(title: Line, table: ViewTable[Any], width: int) -> Line:
     """Return the separator above an overview table, with its title and middle column headings."""
     heading = table.heading(width - 2)
     rule = ""
-    for number in range(2, len(heading) - 1):
+    for number in (n for n in range(2, len(heading) - 1) if heading[n][0]):
         begin = width_of(heading[:number]) + 1 - width_of(title)
         rule = f"{rule.ljust(begin, '─')} {heading[number][0].strip()} "
     return (*title, (rule.ljust(width - width_of(title), "─"), QUIET))

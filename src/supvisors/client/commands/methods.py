@@ -56,6 +56,10 @@ class CommandMethods:
         """Return the history of host states, elections, starts, stops and commands."""
         return cast(list[results.HistoryEntryBody], await self._call("get_history", seconds))
 
+    async def get_availability(self, name: str) -> results.AvailabilityBody:
+        """Return how long an application had each health status in the last 24 hours."""
+        return cast(results.AvailabilityBody, await self._call("get_availability", name))
+
     async def conciliate(self, *, strategy: str = "") -> None:
         """Resolve all conflicts."""
         await self._call("conciliate", strategy)
@@ -206,6 +210,10 @@ class CommandMethods:
     async def get_application_rules(self, name: str) -> results.NamedApplicationRule:
         """Return the rules of an application."""
         return cast(results.NamedApplicationRule, await self._call("get_application_rules", name))
+
+    async def why_application(self, name: str) -> list[results.ProcessReasonBody]:
+        """Return what each process of an application depends on, and what it waits for."""
+        return cast(list[results.ProcessReasonBody], await self._call("why_application", name))
 
     async def start_application(self, name: str, *, strategy: str = "", wait: bool = True) -> None:
         """Start an application, following its start sequence."""

@@ -308,7 +308,7 @@ class Coordinator:
             reachable_count = 1 + len(self.membership.presumed_alive)
             return leadership.elect(
                 usable,
-                may_elect=assembled,
+                may_elect=assembled and not self.own_name.is_unverifiable,
                 has_quorum=has_quorum,
                 may_split=self.quorum.is_low,
                 reachable_count=reachable_count,

@@ -1,4 +1,4 @@
-"""Builds the warnings about hosts that operators see."""
+"""Builds the findings and warnings about hosts that operators see."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.lease import TTL_S
 from supvisors.core.cluster.membership import Membership
+from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
-from supvisors.model import AddressState
+from supvisors.model import AddressState, HealthLevel
 
 #: How long the warning about a dropped message is shown.
 RECENT_S: Final = 60.0
@@ -37,18 +38,18 @@ def format_duration(seconds: float) -> str:
 
 def diagnose(
     coordinator: Coordinator, local: Address, *, digests: Digests, now: float
-) -> Iterator[str]:
-    """Yield the operator warnings about the master and other hosts, the most serious first.
+) -> Iterator[Finding]:
+    """Yield the findings about the master and other hosts, the most serious first.
 
     Args:
         digests: this agent's digests.
         now: the time of the last input, in seconds.
     """
-    yield from coordinator.own_name.warnings()
+    yield from map(Finding, coordinator.own_name.warnings())
     if coordinator.own_name.is_suspended:
         return
     if coordinator.roster.has_left:
-        yield (
+        yield Finding(
             f"{local.name} was removed from the cluster and no longer starts processes "
             "automatically. It cannot see or control the other hosts. Hint: run 'supvisors cluster "
             f"leave' on this host, or add it again with 'supvisors cluster add {local.name}' on a "
@@ -56,39 +57,51 @@ def diagnose(
         )
         return
     if coordinator.leadership.master is None:
-        yield why_no_master(coordinator)
+        yield _no_master(coordinator)
+    elif not (coordinator.directors.is_member or coordinator.has_quorum):
+        reason = "the master cannot reach enough hosts, so it starts nothing"
+        title = "The cluster has no quorum"
+        yield Finding("", ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
     if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
         yield from _about_peers(coordinator, digests, now)
 
 
-def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iterator[str]:
+def _no_master(coordinator: Coordinator) -> Finding:
+    # `recover_quorum` is not offered: only an operator can know that hosts are lost for good.
+    warning = why_no_master(coordinator)
+    title = "The cluster has no master"
+    reason = warning.removeprefix("no master: ")
+    return Finding(warning, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
+
+
+def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iterator[Finding]:
     membership = coordinator.membership
     absences = coordinator.absences
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
     agents = {agent.address: agent for agent in coordinator.detector.known_away() if agent.agent}
     for peer in membership.peers:
         if peer.state is AddressState.RUNNING:
-            yield from _about_running(
-                peer, membership, names, _comparable(peer, coordinator, digests), now
-            )
+            ours = _comparable(peer, coordinator, digests)
+            yield from map(Finding, _about_running(peer, membership, names, ours, now))
         elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
             yield _about_agent(agents[peer.name], peer.liveness.received_s, now)
-        elif not (peer.is_orphaned or peer.liveness.is_abandoned):  # reported with the processes
-            yield from _about_missing(peer, membership, absences, now)
+        elif not peer.is_orphaned:  # reported with the processes
+            found = _about_missing(peer, membership, absences, now)
+            yield from map(_abandoned, found) if peer.liveness.is_abandoned else found
     for name, why_not in coordinator.enrolment.rejected.items():
-        yield f"{name} has a NATS credential but cannot join the cluster: {why_not}"
+        yield Finding(f"{name} has a NATS credential but cannot join the cluster: {why_not}")
     for name, count in sorted(membership.dropped.items()):
         if now >= membership.dropped_s[name] + RECENT_S:
             continue
         entry = coordinator.roster.get(name)
         if entry is not None and entry.removed:
             if coordinator.lease is not None:  # elsewhere, it is disconnected in a few seconds
-                yield (
+                yield Finding(
                     f"{name} was removed from the cluster but is still connected to NATS. Hint: "
                     f"revoke its credential, or run 'supvisors cluster add {name}' to let it return"
                 )
         else:
-            yield (
+            yield Finding(
                 f"{count} messages from {name} were dropped because that host is isolated or is "
                 "not in address_list"
             )
@@ -209,8 +222,8 @@ def _about_running(
 
 def _about_missing(
     peer: Address, membership: Membership, absences: Absences, now: float
-) -> Iterator[str]:
-    """Yield a warning on why a host is not RUNNING, unless it is marked as switched off."""
+) -> Iterator[Finding]:
+    """Yield a finding on why a host is not RUNNING, unless it is marked as switched off."""
     name = peer.name
     silence = f"no heartbeat for {format_duration(now - peer.liveness.received_s)}"
     if peer.liveness.received_s == NEVER:
@@ -218,50 +231,79 @@ def _about_missing(
             "no heartbeat since this host's agent started "
             f"{format_duration(now - peer.liveness.unknown_s)} ago"
         )
+    mark_absent = action(f"Mark {name} as switched off", "absent", name=name)
     match peer.state:
         case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
-            yield (
+            warning = (
                 f"{name} has fenced this host, so the two are isolated from each other. Hint: run "
                 f"'supvisors unfence' with this host's name on {name}"
             )
+            yield _host_down(name, "isolated", warning, warning)
         case AddressState.ISOLATING | AddressState.ISOLATED:
-            by = next((f for f in membership.fences.all() if f.address == name), None)
-            who = f"fenced by {by.by or 'an operator'}" if by is not None else "fenced"
-            how = f"{who} because it stopped responding" if by is not None and by.auto else who
-            yield (
-                f"{name} is {peer.state.name}: {how}. Hint: run 'supvisors unfence {name}' to let "
-                "it rejoin"
-            )
+            yield _about_fenced(peer, membership)
         case AddressState.CHECKING:
             since = format_duration(now - peer.liveness.checking_s)
-            yield (
+            warning = (
                 f"{name} is CHECKING for {since}: waiting for its process list. Hint: if this "
                 "persists, run 'supervisorctl tail supvisors' on both hosts to see why"
             )
+            cause = ProblemCause.HOST_JOINING
+            title = f"{name} is joining"
+            yield Finding(warning, cause, f"host:{name}", title, warning, HealthLevel.PROGRESSING)
         case _ if absences.has_left(name):
-            yield (
+            warning = (
                 f"{name} is {peer.state.name}: its supervisord was shut down ({silence}). Hint: "
                 f"start supervisord on that host, or run 'supvisors absent {name}' if the host is "
                 "meant to stay off"
             )
+            reason = "its supervisord was shut down. Start it again, unless it is meant to stay off"
+            yield _host_down(name, "down", warning, reason, mark_absent)
         case _ if not absences.is_absent(name):
-            yield (
-                f"{name} is {peer.state.name}: {silence}. Hint: check that the host, its "
-                "supervisord and its network are up"
-            )
+            check = "that the host, its supervisord and its network are up"
+            warning = f"{name} is {peer.state.name}: {silence}. Hint: check {check}"
+            yield _host_down(name, "down", warning, f"{silence}. Check {check}", mark_absent)
 
 
-def _about_agent(away: AbsentPeer, received_s: float, now: float) -> str:
-    """Return the warning for an unreachable agent whose supervisord responds to probes."""
+def _abandoned(down: Finding) -> Finding:
+    """Adapt the finding for a host that is down, if its supervisord is known to have died.
+
+    The warning about it is reported with the processes.
+    """
+    risk = "Its supervisord died, so programs that it left running may now run twice"
+    return down._replace(warning="", reason=f"{down.reason}. {risk}")
+
+
+def _about_fenced(peer: Address, membership: Membership) -> Finding:
+    name = peer.name
+    by = next((f for f in membership.fences.all() if f.address == name), None)
+    who = f"fenced by {by.by or 'an operator'}" if by is not None else "fenced"
+    how = f"{who} because it stopped responding" if by is not None and by.auto else who
+    warning = (
+        f"{name} is {peer.state.name}: {how}. Hint: run 'supvisors unfence {name}' to let it rejoin"
+    )
+    reason = f"it was {how}, and cannot rejoin until it is unfenced"
+    unfence = [action(f"Unfence {name}", "unfence", name=name)] if by and by.fenced else []
+    return _host_down(name, "fenced", warning, reason, *unfence)
+
+
+def _host_down(name: str, state: str, warning: str, reason: str, *actions: Action) -> Finding:
+    cause = ProblemCause.HOST_DOWN
+    title = f"{name} is {state}"
+    return Finding(warning, cause, f"host:{name}", title, reason, HealthLevel.DEGRADED, actions)
+
+
+def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
+    """Return the finding for an unreachable agent whose supervisord responds to probes."""
     age = (
         f"were last reported {now - received_s:.0f} s ago" if received_s > NEVER else "are unknown"
     )
     match away.agent:
         case "orphaned":
-            return (
+            return dead_supervisord(
+                away.address,
                 f"the supervisord on {away.address} died without stopping its programs, and the "
                 f"agent on that host is unreachable. The process states of {away.address} {age}. "
-                "Hint: start supervisord on that host, and check the network to that host"
+                "Hint: start supervisord on that host, and check the network to that host",
             )
         case "stopped":
             how = "stopped by an operator"
@@ -275,10 +317,20 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> str:
         case _:
             how = "running but unreachable"
             hint = "check the network to that host"
-    return (
+    warning = (
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
         f"process states {age}. Hint: {hint}"
     )
+    subject = f"host:{away.address}"
+    title = f"The agent on {away.address} is down"
+    return Finding(warning, ProblemCause.AGENT_DOWN, subject, title, warning, HealthLevel.DEGRADED)
+
+
+def dead_supervisord(name: str, warning: str) -> Finding:
+    """Return the finding for a host whose supervisord died without stopping its programs."""
+    cause = ProblemCause.SUPERVISORD_DIED
+    title = f"The supervisord on {name} died"
+    return Finding(warning, cause, f"host:{name}", title, warning, HealthLevel.DEGRADED)
 
 
 def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:

@@ -274,11 +274,15 @@ class HostLosses:
             ("shut_down", lost.left),
             level="warn",
         )
+        # An agent that starts after the loss, or gets a second record of it, sees no change.
+        shown = {each for each in self._processes.known_to(peer) if each.is_alive_at(peer)}
         touched = self._processes.replace(peer, lost.processes)
         before = {info.namespec: info.state for info in lost.processes}
         for process in self._processes.lose(peer, lost.at_ns, lost.left):
             remember_loss(process, peer, before[process.namespec])
             touched.append(process)
+            if process in shown:
+                self._publisher.presumed_end(process, peer)
         gone = list(dict.fromkeys(touched))
         self._publisher.processes(gone)
         self._publisher.loading(peer)

@@ -336,6 +336,19 @@ class OwnName:
         """
         return self.objection is not None
 
+    @property
+    def is_unverifiable(self) -> bool:
+        """Whether this agent has no record of its name's owner, and a live director has fenced it.
+
+        That director responds to no claim. The agent may be a clone of the fenced host, so it must
+        not lead a cluster of its own, where it would start the original's programs again.
+        """
+        return (
+            self.machine is not None
+            and self._holders.holder(self._local) is None
+            and self._membership.is_fenced_out
+        )
+
     def admits(self, name: str, machine: Machine) -> bool:
         """Return whether to accept heartbeats that this machine sends under this host name."""
         peer = self._addresses.peer(name)

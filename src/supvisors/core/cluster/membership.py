@@ -309,6 +309,7 @@ class Membership(Reachability):
             return
         if self._fences_us(heartbeat):
             peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
+            self.dropped_s[peer.name] = self._clock.now
             self.step(peer, AddressTrigger.FENCED_BY_PEER)
             return
         self._remember(peer, received, heartbeat)

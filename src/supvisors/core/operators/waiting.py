@@ -282,7 +282,7 @@ class WaitingRequests:
         is_named = not request.address or slot.replica or hosts in ("", request.address)
         if not is_named and (request.action in _MOVES or not _runs_on(outcome, request.address)):
             return self._elsewhere_problem(outcome, request.address, hosts)
-        if _is_as_requested(wait, outcome):
+        if _is_as_requested(wait, outcome) or self._is_surplus_replica(wait, outcome):
             return ""
         if status.state is State.DISABLED:
             return rejections.disabled(name)
@@ -295,6 +295,14 @@ class WaitingRequests:
         has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
         hint = explain.hint(self._slots.cluster(may_act=False), outcome)
         return f"{text}. Hint: {hint}" if has_hint else text
+
+    def _is_surplus_replica(self, wait: _Wait, outcome: Outcome) -> bool:
+        """Return whether a restart has rightly ended a copy on a host that the rule excludes."""
+        slot = outcome.slot
+        is_absent = outcome.status.state is State.ABSENT and slot.replica != ""
+        cluster = self._slots.cluster(may_act=False)
+        is_excluded = is_absent and not explain.is_allowed(cluster, slot, slot.replica)
+        return is_excluded and not wait.request.address
 
     def _elsewhere_problem(self, outcome: Outcome, host: str, hosts: str) -> str:
         """Return why a single-instance program is not on the named host alone."""

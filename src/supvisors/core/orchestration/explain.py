@@ -69,6 +69,7 @@ _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
+_EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
 _MEET: Final = (
@@ -251,6 +252,8 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         text = _FENCED
     elif status.reason is Reason.NOT_REQUESTED and slot.run is not None:
         text = _ENDED
+    elif _is_excluded(cluster, outcome):
+        text = _EXCLUDED
     run = next((each for each in slot.live_runs if each.self_fence_s), None)
     deadline_s = fenced_s(cluster, run) if run is not None else None
     failed_hosts = failed_hosts_of(outcome)
@@ -346,6 +349,8 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
     slot = outcome.slot
     status = outcome.status
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
+    if _is_excluded(cluster, outcome):
+        text = _PLACES
     if text == _RECOVER and status.subject not in cluster.hosts:
         text = _START  # the host was removed from the cluster
     if text == _START and slot.desired.is_disabled:
@@ -451,6 +456,13 @@ def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:
     if slot.rule.is_by_index:
         return host == slot.selected_host or host in slot.candidates
     return slot.rule.lists(host, cluster.host(host).labels)
+
+
+def _is_excluded(cluster: Cluster, outcome: Outcome) -> bool:
+    """Return whether a program is absent because its rule does not allow its last host."""
+    status = outcome.status
+    is_absent = status.reason is Reason.PROGRAM_REMOVED
+    return is_absent and not is_allowed(cluster, outcome.slot, status.subject)
 
 
 def _why_not_allowed(cluster: Cluster, slot: Slot, host: str) -> str:

@@ -150,19 +150,20 @@ class Reconciler:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
 
-    def describe(self, namespec: str) -> list[Outcome]:
-        """Run `reconcile()` for one program and return the results, without caching them.
+    def describe(self, *namespecs: str) -> list[Outcome]:
+        """Run `reconcile()` for programs of one application, and return the results uncached.
 
-        Unlike the cached results, these always name the program that it is currently waiting for.
+        Unlike the cached results, these always name the program that each is currently waiting for.
         """
-        keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]
-        name = application_of(namespec)
+        keys = [o.slot.key for each in namespecs for o in self.of_program(each).values()]
+        name = application_of(namespecs[0])
         sampled = [outcome.slot.key for outcome in self.samples(name)]
         if self._slots.application_rule(name).is_colocated:
             keys = sorted(outcome.slot.key for outcome in self.of_application(name))
         application = self.application(name, dict.fromkeys([*keys, *sampled]))
         outcomes = reconcile(self._slots.cluster(may_act=False), application).outcomes
-        return [outcome for outcome in outcomes if outcome.slot.namespec == namespec]
+        named = set(namespecs)
+        return [outcome for outcome in outcomes if outcome.slot.namespec in named]
 
     def take_endings(self) -> list[Cause]:
         """Return and forget the crashes for which the cluster must shut down or restart."""
@@ -592,7 +593,8 @@ class Reconciler:
             ):
                 self._groups[other].held_up[name] = None
         self._not_held_up.pop(name, None)
-        if any(each.state in _DUE and each.cause.kind in AUTOMATIC_STARTS for each in statuses):
+        due = (each for each in statuses if each.state in _DUE or each.reason is Reason.REQUIREMENT)
+        if any(each.cause.kind in AUTOMATIC_STARTS for each in due):
             self._not_held_up[name] = application.rule.start_sequence
 
     def _activity(self, application: Application, status: Status) -> _Activity | None:

@@ -1,29 +1,54 @@
-"""The warnings about processes. Each gives the problem, its duration, its cause and a hint.
+"""The findings about processes. A warning gives the problem, its duration, its cause and a hint.
 
 A start or stop in progress causes no warning about a process that is down. Neither does a process
-that an operator has stopped, unless a running application requires it.
+that an operator has stopped, unless a running application requires it. Some findings are no
+warnings, such as a failover in progress; they only inform the health status and the problems.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.cluster.diagnosis import format_duration
-from supvisors.core.orchestration import explain
+from supvisors.core.cluster.diagnosis import dead_supervisord, format_duration
+from supvisors.core.findings import Action, Finding, ProblemCause, action
+from supvisors.core.orchestration import explain, remedies
 from supvisors.core.orchestration.progress import is_missing_replica
 from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.records import CauseKind
 from supvisors.core.rulebook import is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
+from supvisors.core.state.process_table import in_order
 from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
-from supvisors.model import FAILED_HEALTH, AddressState, HealthState, ProcessInfo, ProcessState
+from supvisors.model import (
+    FAILED_HEALTH,
+    AddressState,
+    ApplicationStatus,
+    HealthLevel,
+    HealthState,
+    ProcessInfo,
+    ProcessState,
+)
+from supvisors.patterns import OWN_GROUPS
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
+
+#: The causes of a start that repairs a failure.
+_REPAIRS: Final = frozenset(
+    {
+        CauseKind.CRASH,
+        CauseKind.HOST_LOST,
+        CauseKind.SELF_FENCE,
+        CauseKind.SUPERVISORD_DIED,
+        CauseKind.FAILURE_RESTARTS_APPLICATION,
+    }
+)
+_UNWANTED: Final = frozenset({State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED})
 
 
 class SlotViews(Protocol):
@@ -35,7 +60,7 @@ class SlotViews(Protocol):
 
     def outcomes(self, namespec: str) -> list[Outcome]: ...
 
-    def intents(self) -> tuple[Intent, ...]: ...
+    def irregular(self) -> set[Process]: ...
 
     def split_applications(self) -> Iterator[tuple[str, list[str]]]: ...
 
@@ -43,7 +68,7 @@ class SlotViews(Protocol):
 
 
 class ProcessDiagnosis:
-    """Computes the warnings about processes on demand."""
+    """Computes the findings about processes on demand."""
 
     def __init__(self, shared: Shared, views: SlotViews) -> None:
         self._clock = shared.clock
@@ -52,36 +77,51 @@ class ProcessDiagnosis:
         self._publisher = shared.publisher
         self._views = views
 
-    def dead_supervisords(self) -> Iterator[str]:
-        """Yield a warning for each supervisord that died without stopping its programs."""
+    def dead_supervisords(self, is_absent: Callable[[str], bool]) -> Iterator[Finding]:
+        """Yield a finding for each supervisord that died without stopping its programs.
+
+        Args:
+            is_absent: returns whether a host is marked as switched off, so that nothing runs there.
+        """
         for address in self._addresses:
-            if address.liveness.is_abandoned:
-                yield (
+            if address.liveness.is_abandoned and not is_absent(address.name):
+                yield dead_supervisord(
+                    address.name,
                     f"the supervisord on {address.name} died and its agent is unreachable, so "
                     "programs that it left running may now run on another host too: start "
-                    "supervisord there again, and it will adopt them"
+                    "supervisord there again, and it will adopt them",
                 )
             if not address.is_orphaned:
                 continue
             known = self._processes.known_to(address)
             names = [p.namespec for p in known if p.managed and address in p.present]
             what = f" (still running: {', '.join(names)})" if names else ""
-            yield (
+            yield dead_supervisord(
+                address.name,
                 f"the supervisord on {address.name} died without stopping its programs{what}; "
-                "start supervisord there again, and it will adopt them"
+                "start supervisord there again, and it will adopt them",
             )
 
-    def warnings(self) -> Iterator[str]:
-        """Yield warnings about processes that are down, unhealthy, duplicated or not stopping."""
+    def findings(
+        self, commands: Sequence[Intent], down_hosts: Collection[str]
+    ) -> Iterator[Finding]:
+        """Yield findings about processes that are down, moved, unhealthy, duplicated or stuck.
+
+        Args:
+            commands: the operators' commands that still apply.
+            down_hosts: the hosts that are down, except those marked as switched off.
+        """
         failing = {
-            status.application_name
+            status.application_name: status
             for status in self._publisher.applications()
             if status.major_failure or status.minor_failure
         }
         cluster = self._views.cluster()
-        intents = {each.name: each for each in self._views.intents() if each.kind == "process"}
+        intents = {each.name: each for each in commands if each.kind == "process"}
         unstopped: dict[str, list[str]] = {}
-        for process in self._processes:
+        suspects = self._views.irregular() | self._processes.conflicts
+        suspects.update(each for each in self._processes.unsorted() if _is_suspect(each, failing))
+        for process in in_order(suspects):
             name = process.namespec
             intent = intents.get(name)
             outcomes = self._views.outcomes(name)
@@ -91,28 +131,161 @@ class ProcessDiagnosis:
                     unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
             held = intent if intent is not None and intent.wanted in HELD else None
             yield from _failed_checks(process) if process.failed_checks else ()
+            down = None
             if process.in_conflict:
-                yield self._conflict_warning(process)
+                yield self._conflict(process)
             elif process.present:
                 yield from self._running(cluster, process, outcomes, is_held=held is not None)
-            elif not outcomes and held is None and self._needs_replicas(process):
-                yield (
-                    f"{name} runs nowhere, because no host that its rule allows has the program. "
-                    f"Hint: see 'supvisors why {name}', and correct <addresses> in the rules"
-                )
-            elif found := self._down(cluster, process, outcomes, held, process.group in failing):
-                yield f"{name} is {self._state(process)}: {found[0]}. Hint: {found[1]}"
-        yield from (_still_running(why, copies) for why, copies in unstopped.items())
+            else:
+                down = self._outage(cluster, process, outcomes, held, failing.get(process.group))
+            if process.forced and held is None and process.group not in OWN_GROUPS:
+                yield from self._lost(cluster, process, outcomes, down, down_hosts)
+            elif down is not None:
+                yield down
+        yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
         yield from sorted(self._crash_loops())
+        yield from self._unreachable(down_hosts)
+        yield from self._splits()
+
+    def _unreachable(self, down_hosts: Collection[str]) -> Iterator[Finding]:
+        """Yield a finding for each copy whose state is only the last one that its host reported."""
+        for address in self._addresses:
+            host = address.name
+            if host not in down_hosts or address.state is AddressState.RUNNING:
+                continue
+            reason = f"its state is unknown, because {host} no longer reports it"
+            for process in in_order(self._processes.known_to(address)):
+                if address in process.present and process.group not in OWN_GROUPS:
+                    cause = ProblemCause.PROCESS_FAILED
+                    found = _about(process, cause, "is unreachable", "", reason, host)
+                    yield found._replace(lost_with=host, may_still_run=True)
+
+    def _splits(self) -> Iterator[Finding]:
+        """Yield a finding for each application that should run on one host and does not."""
         for name, places in self._views.split_applications():
-            yield (
-                f"{name} is split over {' and '.join(places)}, although its distribution keeps it "
-                f"together. Its home is {places[0]}, where all further starts go. Hint: run "
-                f"'supvisors restart {name}' to bring it together"
+            where = " and ".join(places)
+            warning = (
+                f"{name} is split over {where}, although its distribution keeps it together. Its "
+                f"home is {places[0]}, where all further starts go. Hint: run 'supvisors restart "
+                f"{name}' to bring it together"
+            )
+            yield Finding(
+                warning,
+                ProblemCause.APPLICATION_SPLIT,
+                f"application:{name}",
+                f"{name} is split over {where}",
+                f"its distribution keeps it together. A restart brings it to {places[0]}",
+                actions=(action(f"Restart {name}", "restart_application", name=name),),
             )
 
-    def _crash_loops(self) -> Iterator[str]:
-        """Yield a warning for each address on which a process keeps crashing and restarting."""
+    def _outage(
+        self,
+        cluster: Cluster,
+        process: Process,
+        outcomes: Sequence[Outcome],
+        held: Intent | None,
+        failing: ApplicationStatus | None,
+    ) -> Finding | None:
+        """Return the finding for a process that runs nowhere, or None if that is as it should be.
+
+        Args:
+            failing: the status of its application, if that runs and has a failure.
+        """
+        name = process.namespec
+        warning = ""
+        if not outcomes and held is None and self._needs_replicas(process):
+            reason = "no host that its rule allows has the program"
+            warning = (
+                f"{name} runs nowhere, because {reason}. Hint: see 'supvisors why {name}', and "
+                "correct <addresses> in the rules"
+            )
+        elif found := self._down(cluster, process, outcomes, held, failing is not None):
+            reason = found[0]
+            warning = f"{name} is {self._state(process)}: {reason}. Hint: {found[1]}"
+        elif awaited := self._awaited(process, outcomes):
+            reason = self._views.status(cluster, awaited).text
+        else:
+            return None
+        is_required = process.managed and process.rule.required
+        if self._processes.rule_of(process.group).operational_status:
+            is_required = failing is not None and failing.major_failure
+        actions, obstacle = remedies.for_outage(cluster, process, outcomes, held)
+        reason += f". It cannot be started now, because {obstacle}" if obstacle else ""
+        last = process.newest.name if process.newest is not None else ""
+        cause = ProblemCause.PROCESS_FAILED
+        return _about(process, cause, "is down", warning, reason, last, actions)._replace(
+            impact=HealthLevel.DOWN if is_required else HealthLevel.DEGRADED,
+            is_down=True,
+            blocked_by=next(
+                (
+                    each.status.subject
+                    for each in outcomes
+                    if each.status.state is State.BLOCKED or each.status.reason is Reason.HALTED
+                ),
+                "",
+            ),
+        )
+
+    def _awaited(self, process: Process, outcomes: Sequence[Outcome]) -> Outcome | None:
+        """Return the outcome of a process that has failed and is about to be started again.
+
+        A program whose replicas have all gone with their hosts waits for those hosts instead.
+        """
+        for outcome in outcomes:
+            status = outcome.status
+            if status.state in IN_PROGRESS and status.cause.kind in _REPAIRS:
+                return outcome
+        if process.forced and all(each.status.state is State.ABSENT for each in outcomes):
+            return outcomes[0] if outcomes else None
+        return None
+
+    def _lost(
+        self,
+        cluster: Cluster,
+        process: Process,
+        outcomes: Sequence[Outcome],
+        down: Finding | None,
+        down_hosts: Collection[str],
+    ) -> Iterator[Finding]:
+        """Yield what became of each copy of a process that was lost with a host.
+
+        Args:
+            down: the finding for the process if it runs nowhere. It is yielded exactly once.
+        """
+        is_single = process.managed and process.rule.single
+        blamed = ""
+        if down is not None:
+            blamed = _lost_with(process, outcomes, down_hosts)
+            is_moving = is_single and self._is_in_progress(outcomes)
+            lost = down._replace(lost_with=blamed, address=blamed, is_moving=is_moving)
+            yield lost if blamed else down
+        by_host = {outcome.slot.replica: outcome for outcome in outcomes}
+        for host in (a.name for a in sorted(process.forced) if a.name in down_hosts):
+            outcome = by_host.get("" if is_single else host)
+            is_unwanted = process.managed and (outcome is None or outcome.status.state in _UNWANTED)
+            if host == blamed or is_unwanted or (is_single and not process.present):
+                continue
+            found = _about(process, ProblemCause.PROCESS_FAILED, "is down", "", "", host)
+            if not is_single:
+                why = "each host runs its own copy" if process.managed else "it has no rules"
+                yield found._replace(reason=f"it is not moved, because {why}", lost_with=host)
+                continue
+            assert outcome is not None, "a managed program without an outcome is not wanted"
+            status = outcome.status
+            is_moving = status.state is State.STARTING and status.cause.kind in _REPAIRS
+            where = process.present[0].name
+            running = f"it now runs on {where}"
+            yield found._replace(
+                reason=self._views.status(cluster, outcome).text if is_moving else running,
+                impact=HealthLevel.DEGRADED if is_moving else HealthLevel.HEALTHY,
+                address=where,
+                lost_with=host,
+                has_moved=not is_moving,
+                is_moving=is_moving,
+            )
+
+    def _crash_loops(self) -> Iterator[Finding]:
+        """Yield a finding for each address on which a process keeps crashing and restarting."""
         for (process, address), crashes in self._processes.crashes.items():
             name = process.namespec
             info = process.infos[address]
@@ -124,17 +297,20 @@ class ProcessDiagnosis:
                 and address.state is AddressState.RUNNING
                 and crash_loop.is_looping(crashes, info, self._age_s(address, info.event_ns))
             ):
-                yield (
-                    f"{name} is in a crash loop on {address.name}: "
-                    f"{history.describe_exit(info.exit)}. Hint: run 'supvisors tail {name} "
-                    f"--stderr --address {address.name}' to see its errors"
+                ended = history.describe_exit(info.exit)
+                warning = (
+                    f"{name} is in a crash loop on {address.name}: {ended}. Hint: run 'supvisors "
+                    f"tail {name} --stderr --address {address.name}' to see its errors"
                 )
+                reason = f"it keeps crashing ({ended}). Its log may show why"
+                cause = ProblemCause.CRASH_LOOP
+                yield _about(process, cause, "is in a crash loop", warning, reason, address.name)
 
     def _is_in_progress(self, outcomes: Sequence[Outcome]) -> bool:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
 
-    def _conflict_warning(self, process: Process) -> str:
-        """Return the warning that a process runs on more hosts than its rule allows."""
+    def _conflict(self, process: Process) -> Finding:
+        """Return the finding that a process runs on more hosts than its rule allows."""
         awake = process.awake
         # in the order that conciliation uses
         oldest, *_, newest = sorted(
@@ -142,7 +318,7 @@ class ProcessDiagnosis:
         )
         age = format_duration(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
-        return (
+        warning = (
             f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
             "one copy. Check which copy is in service, then run 'supvisors conciliate --keep HOST "
             f"{process.namespec}', or 'supvisors conciliate STRATEGY' for all conflicts. "
@@ -151,16 +327,25 @@ class ProcessDiagnosis:
             "RESTART stops all copies and starts one. STOP stops all copies. "
             "RUNNING_FAILURE stops all copies and applies the running_failure_strategy of the rule"
         )
+        reason = (
+            f"its rule allows only one copy. The oldest runs on {oldest.name}, and the newest on "
+            f"{newest.name}, for {age}"
+        )
+        keep = [remedies.keep(process.namespec, each.name) for each in awake]
+        return _about(process, ProblemCause.CONFLICT, f"runs on {where}", warning, reason, "", keep)
 
     def _running(
         self, cluster: Cluster, process: Process, outcomes: Sequence[Outcome], *, is_held: bool
-    ) -> Iterator[str]:
-        """Yield the warnings about a process that runs: overdue stops, and missing copies."""
+    ) -> Iterator[Finding]:
+        """Yield the findings about a process that runs: overdue stops, and missing copies."""
         name = process.namespec
         for outcome in outcomes:
             if outcome.status.reason is Reason.STOP_OVERDUE:
                 status = self._views.status(cluster, outcome)
-                yield f"{name} is {self._state(process)}: {status.text}. Hint: {status.hint}"
+                warning = f"{name} is {self._state(process)}: {status.text}. Hint: {status.hint}"
+                cause = ProblemCause.STOP_OVERDUE
+                where = outcome.status.subject
+                yield _about(process, cause, "does not stop", warning, status.text, where)
         if is_held or (process.managed and process.rule.single):
             return
         by_host = {outcome.slot.replica: outcome for outcome in outcomes}
@@ -174,12 +359,19 @@ class ProcessDiagnosis:
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
                 since = format_duration(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
-                yield f"{name} is {state}: {history.why(info)}. Hint: {fix}"
+                reason = history.why(info)
+                warning = f"{name} is {state}: {reason}. Hint: {fix}"
             elif replica is not None and _is_lacking(cluster, replica):
-                yield (
+                reason = self._views.status(cluster, replica).text
+                warning = (
                     f"{name} is not running on {where}, although its rule requires a copy there: "
-                    f"{self._views.status(cluster, replica).text}. Hint: {fix}"
+                    f"{reason}. Hint: {fix}"
                 )
+            else:
+                continue
+            actions = remedies.for_copy(cluster, process, where, replica)
+            cause = ProblemCause.PROCESS_FAILED
+            yield _about(process, cause, "is down", warning, reason, where, actions)
 
     def _needs_replicas(self, process: Process) -> bool:
         """Return whether the rules start a program automatically on each allowed host."""
@@ -217,6 +409,7 @@ class ProcessDiagnosis:
         # Hosts that its rule does not allow may still have it, so that it is still listed.
         is_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
         is_absent = all(each.status.state is State.ABSENT for each in outcomes)
+        is_fatal = process.status.state is ProcessState.FATAL
         for outcome in outcomes if process.managed else ():
             state = outcome.status.state
             reason = outcome.status.reason
@@ -228,13 +421,14 @@ class ProcessDiagnosis:
                 or state in FAILURES
                 or state in (State.STARTABLE, State.WAITING)
                 or (reason is Reason.HOST_DRAINED and is_absent)
+                or (reason is Reason.HOST_UNREACHABLE and is_absent and not is_fatal)
                 or (reason is Reason.HALTED and is_in_sequence)
                 or (reason is Reason.NOT_REQUESTED and is_in_sequence and is_failing)
                 or (is_needed and state is not State.ABSENT)
             ):
                 status = self._views.status(cluster, outcome)
                 return status.text, status.hint or fix
-        if process.status.state is not ProcessState.FATAL:
+        if not is_fatal:
             return None
         if address in process.forced:
             reported = f"its host {address.name} was lost"
@@ -263,8 +457,56 @@ class ProcessDiagnosis:
         return (self._clock.wall_ns - timestamp_ns) / NS_PER_S + address.ahead_ms / 1000
 
 
-def _failed_checks(process: Process) -> Iterator[str]:
-    """Yield a warning for each host on which a process is LATE or UNHEALTHY."""
+def _is_suspect(process: Process, failing: Collection[str]) -> bool:
+    """Return whether the hosts' reports on a process may lead to a finding.
+
+    This is called for every process, so it must stay much cheaper than the diagnosis itself.
+
+    Args:
+        failing: the applications that run and have a failure.
+    """
+    if process.failed_checks or process.forced:
+        return True
+    is_single = process.managed and process.rule.single
+    if process.present:
+        return not is_single and bool(process.absent)
+    is_fatal = process.status is not None and process.status.state is ProcessState.FATAL
+    return is_fatal or (process.managed and (not is_single or process.group in failing))
+
+
+def _about(
+    process: Process,
+    cause: ProblemCause,
+    title: str,
+    warning: str,
+    reason: str,
+    address: str = "",
+    actions: Sequence[Action] = (),
+) -> Finding:
+    """Return a finding that degrades a process's application. `title` follows its name."""
+    name = process.namespec
+    subject = f"process:{name}"
+    impact = HealthLevel.DEGRADED
+    return Finding(warning, cause, subject, f"{name} {title}", reason, impact, (*actions,), address)
+
+
+def _lost_with(process: Process, outcomes: Sequence[Outcome], down_hosts: Collection[str]) -> str:
+    """Return the host whose loss explains why a process runs nowhere, or ''."""
+    lost = [address.name for address in sorted(process.forced) if address.name in down_hosts]
+    if not lost or not (process.managed and process.rule.single):
+        return lost[0] if lost else ""
+    for outcome in outcomes:
+        run = outcome.slot.run
+        if run is not None and run.address in lost:
+            return run.address
+        # Once it has started elsewhere, a new failure has another cause.
+        if not (run and run.has_started) and outcome.status.cause.address in lost:
+            return outcome.status.cause.address
+    return ""
+
+
+def _failed_checks(process: Process) -> Iterator[Finding]:
+    """Yield a finding for each host on which a process is LATE or UNHEALTHY."""
     name = process.namespec
     for address, health in sorted(process.health.items()):
         if health.state not in FAILED_HEALTH:
@@ -274,7 +516,13 @@ def _failed_checks(process: Process) -> Iterator[str]:
         fix = f"run 'supvisors tail {name} --stderr --address {address.name}' to see its errors"
         if health.state is HealthState.LATE:
             fix += ", or raise 'within' in its readiness check if it needs more time"
-        yield f"{name} is {state} on {address.name}{reason}. Hint: {fix}"
+        warning = f"{name} is {state} on {address.name}{reason}. Hint: {fix}"
+        is_late = health.state is HealthState.LATE
+        title = "is not ready" if is_late else "is unhealthy"
+        why = "it did not become ready in time" if is_late else "it fails its health check"
+        restart = remedies.restart(process, address)
+        cause = ProblemCause.UNHEALTHY
+        yield _about(process, cause, title, warning, why + reason, address.name, restart)
 
 
 def _has_crashed(info: ProcessInfo) -> bool:

@@ -213,7 +213,7 @@ class Slots:
 
     @property
     def _names(self) -> tuple[str, ...]:
-        """The hosts in roster order, which unlike the local order is the same on every director."""
+        """The hosts in roster order. It differs between directors only if `address_list` does."""
         if self._ordered is None:
             names = dict.fromkeys((*(e.name for e in self._roster.all()), *self._addresses.names))
             self._ordered = tuple(name for name in names if self._addresses.get(name) is not None)

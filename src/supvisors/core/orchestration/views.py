@@ -13,12 +13,21 @@ from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler import homes
-from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Reason, Slot, State
+from supvisors.core.reconciler.model import (
+    FAILURES,
+    UNSETTLED,
+    Cluster,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+)
 from supvisors.core.reconciler.rounds import APPLICATION_STARTS
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.process import Process
+from supvisors.core.state.process import LostHostState, Process
 from supvisors.core.view import (
     Intent,
     IntentState,
@@ -36,6 +45,8 @@ _ORDERED: Final = APPLICATION_STARTS | {
 }
 #: Only a master can act on these, or determine that no host fits.
 _NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
+#: The cached outcome of such a slot may name a program that no longer holds it up.
+_HELD_BY_OTHERS: Final = (State.BLOCKED, State.WAITING)
 _NO_MASTER: Final = (
     "it was not started, because this host has no master or lacks the master's latest assignments",
     "run 'supvisors status' to see which hosts are missing",
@@ -49,6 +60,7 @@ class Views:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
         diagnosis: the source of the warnings.
+        revision: increases whenever an outcome or `is_current` changes.
     """
 
     def __init__(
@@ -70,14 +82,19 @@ class Views:
         self.diagnosis = ProcessDiagnosis(shared, self)
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, Outcome] = {}
+        #: The slots that are neither ready nor at rest because nothing has requested their start.
+        self._irregular: set[Key] = set()
         self.is_current = False
+        self.revision = 0
 
     # --- changes ---------------------------------------------------------------------------
 
     def update(self, changed: Sequence[Outcome]) -> None:
         """Update the plans and published statuses for changed or removed programs."""
+        self.revision += 1
         for outcome in changed:
             slot = outcome.slot
+            self._irregular.discard(slot.key)
             if self._reconciler.get(slot.key) is None:
                 self._progress.forget(slot.namespec, slot.replica)
                 self._plans.forget(slot.key)
@@ -86,6 +103,9 @@ class Views:
                 self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
                 self._show_fenced_runs(slot)
+                status = outcome.status
+                if status.state is not State.READY and status.reason is not Reason.NOT_REQUESTED:
+                    self._irregular.add(slot.key)
         self._publish()
 
     def _show_fenced_runs(self, slot: Slot) -> None:
@@ -106,7 +126,9 @@ class Views:
             if is_latest and self.cluster().host(run.address).state is not HostState.REPORTING:
                 why = f"self_fence: the lease of {run.address} has expired"
                 at_ns = self._clock.wall_ns
-                self._processes.presume_ended(address, process, ProcessState.FATAL, at_ns, why)
+                lost = LostHostState(ProcessState.FATAL, at_ns, at_ns, why, is_declared=False)
+                self._processes.presume_ended(address, process, lost)
+                self._publisher.presumed_end(process, address)
                 self._publisher.processes([process])
                 self._publisher.loading(address)
 
@@ -118,6 +140,7 @@ class Views:
         """
         if is_current != self.is_current:
             self.is_current = is_current
+            self.revision += 1
             self._progress.invalidate()
         if is_tick:
             self._progress.tick()
@@ -173,8 +196,19 @@ class Views:
         describe_entry = self._reconciler.requirements.describe
         return self._plans.statuses(describe_entry) if self.is_current else ()
 
-    def intents(self) -> tuple[Intent, ...]:
-        """Return the operators' stops, starts, disables and drains that still apply, sorted."""
+    def irregular(self) -> set[Process]:
+        """Return the processes that are changing, have failed, or may be stopped or disabled."""
+        held = {each.name for each in self._desired if each.is_stopped or each.is_disabled}
+        names = held.union(namespec for _, namespec, _ in self._irregular)
+        found = set(filter(None, map(self._processes.find, names)))
+        return found.union(*map(self._processes.members, held))
+
+    def intents(self, *, is_brief: bool = False) -> tuple[Intent, ...]:
+        """Return the operators' stops, starts, disables and drains that still apply, sorted.
+
+        Args:
+            is_brief: starts may be left out, so that regular processes cost nothing.
+        """
         records = list(self._desired)
         found = [
             _intent(record.stop, record.address, "drained")
@@ -182,7 +216,7 @@ class Views:
             if not record.name and record.is_stopped
         ]
         named = {record.name for record in records}
-        for process in self._processes:
+        for process in self.irregular() if is_brief else self._processes.unsorted():
             name = process.namespec
             if process.managed:
                 found += self._intents_of(name)
@@ -221,7 +255,7 @@ class Views:
         if process is None or process.status is None:
             return None
         cluster = self.cluster()
-        described = self.outcomes(namespec, (State.BLOCKED, State.WAITING))
+        described = self.outcomes(namespec, _HELD_BY_OTHERS)
         statuses = tuple(self.status(cluster, each) for each in described)
         blocked = (each.text for each in statuses if each.state is State.BLOCKED)
         places = []
@@ -249,6 +283,24 @@ class Views:
             self._desired.arguments(namespec, self._addresses.local.name),
         )
 
+    def why_application(self, name: str) -> dict[str, SlotStatus | None]:
+        """Return the status of each process of an application, by namespec.
+
+        A program with replicas is represented by the one that most needs attention. The status is
+        None for a program that is not managed and for which no start was requested.
+        """
+        outcomes = list(self._reconciler.of_application(name))
+        held = {o.slot.namespec for o in outcomes if o.status.state in _HELD_BY_OTHERS}
+        if held:
+            outcomes = [each for each in outcomes if each.slot.namespec not in held]
+            outcomes += self._reconciler.describe(*sorted(held))
+        worst = {each.slot.namespec: each for each in sorted(outcomes, key=_urgency)}
+        cluster = self.cluster()
+        names = (each.namespec for each in self._processes.members(name) if each.status is not None)
+        return {
+            each: self.status(cluster, worst[each]) if each in worst else None for each in names
+        }
+
     def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus:
         """Return the state of a program or replica, with its explanation."""
         status = outcome.status
@@ -261,9 +313,8 @@ class Views:
         elif status.state is State.BLOCKED:
             blocker = self._blocker(status.subject)
         text = explain.explain(cluster, outcome, blocker)
-        return SlotStatus(
-            replica, status.state, status.reason.value, text, explain.hint(cluster, outcome)
-        )
+        hint = explain.hint(cluster, outcome)
+        return SlotStatus(replica, status.state, status.reason.value, text, hint, status.subject)
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)
@@ -286,6 +337,12 @@ def _why_not(
         if process.is_alive_at(address) and cluster.host(address.name).drain is None:
             return "already runs it"
     return explain.why_not(cluster, slot, address.name, failed_hosts)
+
+
+def _urgency(outcome: Outcome) -> tuple[bool, bool, bool, str]:
+    """Return a sort key that is highest for a failed replica, then for an unsettled one."""
+    state = outcome.status.state
+    return state in FAILURES, state in UNSETTLED, state is State.READY, outcome.slot.replica
 
 
 def _local_host(outcome: Outcome) -> str:

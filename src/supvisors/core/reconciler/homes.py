@@ -450,20 +450,48 @@ def reserve(
     has_begun = any(slot.live_runs for slot in slots) or _kept_home(cluster, application, outcomes)
     changed: dict[str, Host] = {}
     planned = _with_hosts(cluster, changed)
-    result = []
-    for outcome in outcomes:
+    may_add = _may_reserve_more(application, slots)
+    result = list(outcomes)
+    # A program must not take the room of one that it waits for, so those come first.
+    for index in sorted(range(len(slots)), key=lambda each: _turn(slots[each])):
+        outcome = outcomes[index]
         slot = outcome.slot
         name = ""
         is_waiting = outcome.status.state in (State.WAITING, State.STARTABLE) and not slot.live_runs
-        if has_begun and is_waiting and slot.home:
+        if has_begun and is_waiting and slot.home and (may_add or slot.reserved_on):
             name = next_attempt(planned, application, slot).host or ""
         if name != slot.reserved_on:
             for host, sign in ((slot.reserved_on, -1), (name, 1)):
                 if host in cluster.hosts:
                     _add_loading(changed, planned, host, sign * slot.rule.expected_loading)
-            outcome = replace(outcome, slot=replace(slot, reserved_on=name))
-        result.append(outcome)
+            result[index] = replace(outcome, slot=replace(slot, reserved_on=name))
     return home, result
+
+
+def _turn(slot: Slot) -> tuple[bool, int, int]:
+    """Return a sort key for the order of starts. Programs without a start sequence come last."""
+    return slot.rule.start_sequence <= 0, slot.rule.start_sequence, slot.requires_depth
+
+
+def _may_reserve_more(application: Application, slots: Sequence[Slot]) -> bool:
+    """Return whether programs that have no reservation may get one now.
+
+    A reservation can take the room of a required program of another application. It is then given
+    up, because its program is blocked, and must not return before that program has started.
+    """
+    if any(
+        slot.run is not None and slot.run.phase is Phase.PENDING and slot.run != before.run
+        for before, slot in zip(application.slots, slots, strict=True)
+    ):
+        return True
+    entries = (
+        unmet.entry
+        for slot in slots
+        if not slot.live_runs
+        for unmet in slot.unmet
+        if unmet.is_expected
+    )
+    return all(entry.partition(":")[0] == application.record.name for entry in entries)
 
 
 def for_request(

@@ -154,11 +154,20 @@ def _apply_halt(cluster: Cluster, outcomes: list[Outcome]) -> list[Outcome]:
     return [
         replace(outcome, status=while_stopping(cluster, outcome.slot, halted))
         if outcome.slot.desired.generation <= cause.timestamp
-        and rounds.halt_cause(outcome.slot) is None
+        and not _shows_own_failure(outcome)
         and outcome.status.state not in (State.STOPPED, State.STOPPED_BY_OPERATOR)
         else outcome
         for outcome in outcomes
     ]
+
+
+def _shows_own_failure(outcome: Outcome) -> bool:
+    """Return whether a program keeps its status, because its failure has stopped the application.
+
+    A crash after that failure does not restart the application, so nothing may wait for that.
+    """
+    is_waiting = outcome.status.reason is Reason.APPLICATION_RESTARTS
+    return rounds.halt_cause(outcome.slot) is not None and not is_waiting
 
 
 def _start_order(outcome: Outcome) -> float:

@@ -410,7 +410,7 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
     record = application.record
     run = slot.run
     if run is None or run.generation < desired.generation:
-        return max(desired.start, desired.restart, desired.move)
+        return _requested_cause(slot)
     if run.round < record.retry_round:
         return record.retry_cause
     if run.round < record.round and (run.has_started or run.stop_requested is not None):
@@ -433,6 +433,22 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
         kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST
         return Cause(kind=kind, subject=slot.namespec, address=run.address)
     return run.cause  # its start failed or was interrupted, and is tried again
+
+
+def _requested_cause(slot: Slot) -> Cause:
+    """Return the command for which a program starts, which is normally the latest one.
+
+    A rolling restart only replaces runs. It does not take over a start that is still due, and a
+    `start` that found the program running does not take over the rolling restart.
+    """
+    desired = slot.desired
+    run = slot.run
+    if desired.restart.at_a_time:
+        if run is None or not is_final(slot, run):
+            return max(desired.start, desired.move)
+        if run.stop_requested == desired.restart:
+            return max(desired.restart, desired.move)
+    return max(desired.start, desired.restart, desired.move)
 
 
 def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:

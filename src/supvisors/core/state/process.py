@@ -66,12 +66,14 @@ class LostHostState:
             The newest one determines the merged state.
         since_ns: when the host was declared lost, in POSIX ns.
         why: a readable reason.
+        is_declared: the master has declared the loss, so the times are equal on all agents.
     """
 
     state: ProcessState
     at_ns: int
     since_ns: int = 0
     why: str = ""
+    is_declared: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +126,7 @@ class Process:
         newest_ns, newest: the POSIX time and the address of the newest info. `newest` is None if
             there is no info.
         forced: the assumed state on each lost host, until that host reports again.
+        lost_ns: the POSIX time of the latest declared loss in `forced`.
         decided: an override that applies while the process runs nowhere.
         history: its last state changes, oldest first.
         status: the last published status, or None before the first.
@@ -146,6 +149,7 @@ class Process:
     newest_ns: int = field(init=False, default=NEVER_NS)
     newest: Address | None = field(init=False, default=None)
     forced: Mapping[Address, LostHostState] = field(default_factory=lambda: _NOT_FORCED)
+    lost_ns: int = field(init=False, default=NEVER_NS)
     decided: Override | None = None
     history: tuple[Transition, ...] = ()
     status: ProcessStatus | None = None
@@ -200,6 +204,11 @@ class Process:
         return [a for a in self.alive if infos[a].state is not ProcessState.STOPPING]
 
     @property
+    def has_mixed_states(self) -> bool:
+        """Whether the process is RUNNING on some hosts, and starting or stopping on others."""
+        return 0 < self._counts % (1 << _COUNT_BITS) < len(self.present)
+
+    @property
     def decision(self) -> str:
         """The reason why Supvisors overrides the process's state with FATAL, or ''."""
         decided = self.decided
@@ -239,6 +248,8 @@ class Process:
             left = dict(self.forced)
             del left[address]
             self.forced = left
+            losses = (each.at_ns for each in left.values() if each.is_declared)
+            self.lost_ns = max(losses, default=NEVER_NS)
         was = _is_present(before)
         now = _is_present(info)
         if now != was:
@@ -261,6 +272,12 @@ class Process:
             dates = [(other.event_ns, a) for a, other in self.infos.items()]
             self.newest_ns, self.newest = max(dates, default=(NEVER_NS, None))
         return now - was
+
+    def put_lost(self, address: Address, lost: LostHostState) -> None:
+        """Assume a state for the process on a host, until the next `put` for that host."""
+        self.forced = {**self.forced, address: lost}
+        if lost.is_declared:
+            self.lost_ns = max(self.lost_ns, lost.at_ns)
 
     def put_health(self, address: Address, health: HealthStatus | None) -> None:
         """Store the health of the process on a host, or remove it if `health` is None."""
@@ -293,7 +310,7 @@ class Process:
             self.name,
             state,
             expected,
-            self.newest_ns // NS_PER_S,
+            max(self.newest_ns, self.lost_ns) // NS_PER_S,
             self._names,
         )
 

@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
+from itertools import chain
 from operator import attrgetter
 
 from supvisors.core.inputs import ProcessChanged
@@ -88,6 +89,10 @@ class ProcessTable:
             for _, process in sorted(group.items()):
                 yield process
 
+    def unsorted(self) -> Iterator[Process]:
+        """Yield every process, in no particular order."""
+        return chain.from_iterable(group.values() for group in self._groups.values())
+
     def follow(self) -> ChangeFeed:
         """Return a new `ChangeFeed` that collects the managed processes that change from now on."""
         self._feeds.append(ChangeFeed())
@@ -142,7 +147,7 @@ class ProcessTable:
 
     def health(self) -> tuple[HealthStatus, ...]:
         """Return the published health that is not NONE, by process and in address list order."""
-        checked = in_order(p for group in self._groups.values() for p in group.values() if p.health)
+        checked = in_order(process for process in self.unsorted() if process.health)
         return tuple(status for process in checked for _, status in sorted(process.health.items()))
 
     def load_of(self, address: Address) -> int:
@@ -260,18 +265,15 @@ class ProcessTable:
                 continue
             stopping = left or process.infos[address].state is ProcessState.STOPPING
             state = ProcessState.STOPPED if stopping else ProcessState.FATAL
-            self.presume_ended(address, process, state, at_ns, why)
+            self.presume_ended(address, process, LostHostState(state, at_ns, at_ns, why))
             touched.append(process)
         return touched
 
-    def presume_ended(
-        self, address: Address, process: Process, state: ProcessState, at_ns: int, why: str
-    ) -> None:
-        """Show a process on a host as ended, in `state`, until that host reports again."""
+    def presume_ended(self, address: Address, process: Process, lost: LostHostState) -> None:
+        """Show a process on a host as ended, until that host reports again."""
         info = process.infos[address]
         self._put(address, process, replace(info, state=ProcessState.UNKNOWN, pid=0, again=False))
-        lost = LostHostState(state, max(at_ns, info.event_ns), at_ns, why)
-        process.forced = {**process.forced, address: lost}
+        process.put_lost(address, replace(lost, at_ns=max(lost.at_ns, info.event_ns)))
 
     def refresh(self, process: Process) -> ProcessStatus:
         """Update and return the status to publish for a process.

@@ -29,7 +29,8 @@ class SupvisorsRPCInterface(ForwardingNamespace):
 
         The keys `supvisors`, `addresses`, `applications`, `processes` and `health` hold the
         statuses. `master` is the name of the master, or empty if there is none. `warnings` is a
-        list of warning messages.
+        list of warning messages, and `problems` groups them by cause. `cluster_health` and
+        `application_health` say Healthy, Progressing, Degraded or Down.
 
         @return struct result  The statuses.
         """
@@ -91,6 +92,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         @return array result  The history entries, oldest first.
         """
         return self._forward("get_history", (seconds,), required_role="watch")
+
+    def get_availability(self, application_name: Any) -> Any:
+        """Return how long an application had each health status in the last 24 hours.
+
+        @param string application_name  The name of the application.
+        @return struct result  The durations, in total and for each period of 30 minutes.
+        """
+        return self._forward("get_availability", (application_name,), required_role="watch")
 
     def conciliate(self, strategy: Any) -> Any:
         """Resolve all conflicts, in which a process runs on more hosts than its rules allow.
@@ -382,6 +391,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         @return struct result  The rules.
         """
         return self._forward("get_application_rules", (application_name,), required_role="watch")
+
+    def why_application(self, application_name: Any) -> Any:
+        """Return what each process of an application depends on, and what it waits for.
+
+        @param string application_name  The name of the application.
+        @return array result  One struct per process.
+        """
+        return self._forward("why_application", (application_name,), required_role="watch")
 
     def start_application(self, strategy: Any, application_name: Any, wait: Any = True) -> Any:
         """Start an application, following its start sequence.

@@ -157,6 +157,8 @@ class Takeover:
         self._adopted.append((process, entry))
         self._tracker.adopt(entry.namespec, entry.run)
         self._tracker.running(entry.namespec)
+        if entry.is_stopping_unhealthy:  # the previous agent may have reported the crash already
+            self._tracker.gave_up(entry.namespec)
         self._guard.log(
             "warn",
             f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "

@@ -113,7 +113,7 @@ class EventRoutes:
     async def _history_entries(
         self, selected: StreamFilter, since_ms: int, until_ms: int
     ) -> list[_Entry]:
-        if not selected.wants("happening") or selected.states:
+        if not selected.wants("happening"):
             return []
         margin_s = 60  # the agent measures the age from when it receives the call
         found = await self._agent.query(
@@ -123,6 +123,7 @@ class EventRoutes:
             (t_ms, {"event": "happening", "data": {"t": t_ms, **each}})
             for each in found
             if since_ms <= (t_ms := each.pop("date_ms")) <= until_ms
+            and _matches_state(each, selected)
             and _matches_names(each, selected)
         ]
 
@@ -130,6 +131,11 @@ class EventRoutes:
 def _item(message: StreamMessage) -> dict[str, Any]:
     position = {"id": str(message.id)} if message.id is not None else {}
     return {"event": message.event, **position, "data": msgspec.Raw(message.data)}
+
+
+def _matches_state(entry: dict[str, Any], selected: StreamFilter) -> bool:
+    """Return whether a history entry passes the state filter. Only one kind has a state."""
+    return not selected.states or (entry["kind"] == "process" and entry["what"] in selected.states)
 
 
 def _matches_names(entry: dict[str, Any], selected: StreamFilter) -> bool:

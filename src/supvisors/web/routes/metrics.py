@@ -20,7 +20,7 @@ from starlette.types import ASGIApp
 
 from supvisors import __version__
 from supvisors.api.control_socket import GET_METRICS, AgentMetrics, ClusterSummary, NatsMetrics
-from supvisors.model import AddressState, ApplicationState, HealthState, SupvisorsState
+from supvisors.model import AddressState, ApplicationState, HealthLevel, HealthState, SupvisorsState
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.selection import now_ms
@@ -40,6 +40,7 @@ METRICS: Final = {
     ),
     "agent_up": ("", "1 if the agent on this host responds, otherwise 0."),
     "state": ("state", "1 for the current state of the cluster, 0 for the other states."),
+    "cluster_health": ("status", "1 for the current health status of the cluster, otherwise 0."),
     "is_master": ("", "1 if this host is the master, otherwise 0."),
     "warnings": ("", "Number of warnings that 'supvisors status' shows on this host."),
     "conflicts": ("", "Number of processes that run on more hosts than their rules allow."),
@@ -58,6 +59,10 @@ METRICS: Final = {
     "application_state": (
         "application state",
         "1 for the current state of each application, 0 for the other states.",
+    ),
+    "application_health": (
+        "application status",
+        "1 for the current health status of each application, otherwise 0.",
     ),
     "application_failure": (
         "application kind",
@@ -150,6 +155,9 @@ def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sampl
     yield "is_master", summary.master == summary.address
     yield "warnings", len(summary.warnings)
     yield "conflicts", len(summary.conflicts)
+    yield from (("cluster_health", s == summary.cluster_health, s.value) for s in HealthLevel)
+    for name, level in summary.application_health.items():
+        yield from (("application_health", s == level, name, s.value) for s in HealthLevel)
     if cluster.supvisors is not None:
         yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
     for name, address in cluster.addresses.items():

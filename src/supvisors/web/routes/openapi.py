@@ -33,6 +33,32 @@ _DESCRIPTION: Final = (
     f"Names in a path must be percent-encoded. The WebSocket at {LIVE_PATH} offers the same "
     "commands and streams."
 )
+#: For each tag: its title, its description, and the first path segments of its routes.
+_TOPICS: Final = {
+    "cluster": ("Cluster", "The state, rules and backups of the whole cluster.", ""),
+    "addresses": ("Hosts", "The state, statistics and maintenance of hosts.", "addresses"),
+    "applications": (
+        "Applications",
+        "Start and stop groups of programs in the order that the rules define.",
+        "applications start-all stop-all",
+    ),
+    "processes": (
+        "Processes",
+        "Inspect and control processes, and read their logs.",
+        "processes start-any",
+    ),
+    "plans": ("Plans", "The starts and stops in progress, and previews of commands.", "plans"),
+    "events": (
+        "Events",
+        "The event stream, past events and notification hooks.",
+        "events history happenings hooks",
+    ),
+    "server": (
+        "Server",
+        "Sessions, health checks and metrics of this HTTP server.",
+        "me session version openapi.json metrics healthz readyz",
+    ),
+}
 
 _Json = dict[str, Any]
 
@@ -45,11 +71,10 @@ def document() -> _Json:
     for spec in specs:
         own = _command(spec, schemas) if isinstance(spec, CommandSpec) else _other(spec, schemas)
         own["responses"]["default"] = _response("An error.", {MEDIA_TYPE: ProblemBody}, schemas)
-        subject = spec.path.removeprefix(PREFIX).split("/")[1]
         paths.setdefault(spec.path, {})[spec.method.lower()] = {
             "operationId": spec.name,
             "summary": spec.summary,
-            "tags": [subject if subject in ("addresses", "applications", "processes") else "site"],
+            "tags": [_topic(spec.path)],
             "x-role": spec.role or "none",
             "security": _security(spec.role),
             **own,
@@ -60,9 +85,18 @@ def document() -> _Json:
         "info": {"title": "Supvisors", "version": API_VERSION, "description": _DESCRIPTION},
         # Relative to this document, because a proxy may publish the API below any path.
         "servers": [{"url": "../.."}],
+        "tags": [
+            {"name": name, "x-displayName": title, "description": text}
+            for name, (title, text, _) in _TOPICS.items()
+        ],
         "paths": paths,
         "components": {"schemas": schemas, "securitySchemes": {"token": bearer}},
     }
+
+
+def _topic(path: str) -> str:
+    segment = path.removeprefix(PREFIX).split("/")[1]
+    return next((name for name, (*_, own) in _TOPICS.items() if segment in own.split()), "cluster")
 
 
 def _security(role: Role | None) -> list[_Json]:

@@ -1,11 +1,13 @@
 """The routes for sessions, health checks, the OpenAPI document and the web UI's files.
 
-Only the files in `ASSETS` are ever opened, and symbolic links are not followed.
+Only the files in `ASSETS` are ever opened, and symbolic links are not followed. That list is made
+at start-up, so no part of a file name comes from a request.
 """
 
 from __future__ import annotations
 
 import functools
+import glob
 import gzip
 import os
 from typing import Final
@@ -26,14 +28,19 @@ from supvisors.web.routes.rest import compressed
 from supvisors.web.routes.table import TICKET, CallerBody, SessionBody
 
 STATIC: Final = os.path.join(os.path.dirname(os.path.dirname(__file__)), "static")
-ASSETS: Final = {
-    "/": ("index.html", "text/html"),
-    "/assets/page.js": ("assets/page.js", "text/javascript"),
-    "/assets/page.css": ("assets/page.css", "text/css"),
-    "/api.html": ("api.html", "text/html"),
-    "/assets/api.js": ("assets/api.js", "text/javascript"),
-    "/assets/api.css": ("assets/api.css", "text/css"),
-    "/licenses.txt": ("licenses.txt", "text/plain"),
+MEDIA_TYPES: Final = {
+    ".html": "text/html",
+    ".js": "text/javascript",
+    ".css": "text/css",
+    ".svg": "image/svg+xml",
+    ".txt": "text/plain",
+}
+#: The file name for each URL path. The build decides how the scripts are split into files.
+ASSETS: Final = {"/": "index.html"} | {
+    f"/{name}": name
+    for pattern in ("api.html", "licenses.txt", "assets/*")
+    for name in sorted(glob.glob(pattern, root_dir=STATIC))
+    if os.path.splitext(name)[1] in MEDIA_TYPES
 }
 ASSET_BYTES_MAX: Final = 1024 * 1024
 ASSET_GZIP_LEVEL: Final = 6
@@ -42,8 +49,8 @@ ASSET_GZIP_LEVEL: Final = 6
 def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
     """Return a route for each file of the web UI."""
     return [
-        HttpRoute("GET", path, None, functools.partial(_asset, os.path.join(directory, name), kind))
-        for path, (name, kind) in ASSETS.items()
+        HttpRoute("GET", path, None, functools.partial(_asset, os.path.join(directory, name)))
+        for path, name in ASSETS.items()
     ]
 
 
@@ -53,7 +60,8 @@ def _compress_once(content: bytes) -> bytes:
     return gzip.compress(content, ASSET_GZIP_LEVEL)
 
 
-async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
+async def _asset(path: str, request: Request) -> ASGIApp:
+    media_type = MEDIA_TYPES[os.path.splitext(path)[1]]
     try:
         return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _compress_once)
     except OSError as error:

@@ -1,0 +1,257 @@
+// Runs one action on all selected rows of a table, with one confirmation and a result for each.
+import { type Signal, signal } from "@preact/signals";
+import { useState } from "preact/hooks";
+import type { TableSpec } from "../components/DataTable";
+import { Dialog } from "../components/Dialog";
+import { Steps } from "../components/plans";
+import { Answered, State } from "../components/text";
+import { formatNumber, pluralize } from "../state/format";
+import { useQuery } from "../state/query";
+import { disabledReason, isDeliberate } from "./ActionBar";
+import type { Action } from "./catalogue";
+import { type Result, resultOf } from "./commands";
+import { CommandIcon, isDestructive } from "./look";
+
+/** The server allows 16 requests at a time, which streams and queries share. */
+const COMMANDS_MAX = 4;
+const LISTED_MAX = 200;
+const WAITING: Result = ["rest", "waiting", ""];
+
+interface Item {
+  name: string;
+  action: Action;
+  /** Why the action does not apply, or "". */
+  off: string;
+}
+
+interface Run {
+  title: string;
+  results: Map<string, Result>;
+  isCancelled: boolean;
+}
+
+/** The last bulk action of each table. It goes on when the user opens another view. */
+const runs = new Map<string, Run>();
+const progress = signal(0);
+
+const isOpen = (result: Result) => result === WAITING || result[0] === "busy";
+
+function itemOf(spec: TableSpec, name: string, label: string): Item {
+  const action = spec.actionsOf(name).find((each) => each.label === label) as Action;
+  return { name, action, off: disabledReason(action) };
+}
+
+async function start(spec: TableSpec, title: string, items: Item[]): Promise<void> {
+  const run: Run = { title, results: new Map(), isCancelled: false };
+  const report = (name: string, result: Result) => {
+    run.results.set(name, result);
+    progress.value++;
+  };
+  runs.set(spec.kind, run);
+  for (const { name, off } of items)
+    run.results.set(name, off ? ["rest", "skipped", off] : WAITING);
+  const queue = items.filter(({ off }) => !off).values();
+  const work = async () => {
+    for (const { name, action } of queue) {
+      // The row may have changed, or the connection broken, while it was waiting.
+      const off = run.isCancelled ? "you cancelled it" : itemOf(spec, name, action.label).off;
+      report(name, off ? ["unknown", "not sent", off] : ["busy", "in progress", ""]);
+      if (!off) report(name, await resultOf(action));
+    }
+  };
+  await Promise.all(Array.from({ length: items[0]?.action.isSerial ? 1 : COMMANDS_MAX }, work));
+}
+
+function Preview({ dryRun: [command, params] }: { dryRun: NonNullable<Action["dryRun"]> }) {
+  const [isShown, setShown] = useState(false);
+  const steps = useQuery(command, isShown ? params : null, { everyMs: 5000 });
+  return (
+    <details onToggle={(event) => setShown(event.currentTarget.open)}>
+      <summary>Steps</summary>
+      {isShown && <Answered answer={steps}>{(run) => <Steps run={run} />}</Answered>}
+    </details>
+  );
+}
+
+const More = ({ count }: { count: number }) =>
+  count > LISTED_MAX ? <li class="quiet">and {formatNumber(count - LISTED_MAX)} more</li> : null;
+
+interface ConfirmProps {
+  spec: TableSpec;
+  items: Item[];
+  end: (title?: string) => void;
+}
+
+function Confirm({ spec, items, end }: ConfirmProps) {
+  const sent = items.filter(({ off }) => !off);
+  const skipped = items.filter(({ off }) => off);
+  const { label, command, isSerial } = (items[0] as Item).action;
+  const title = `${label} ${pluralize(sent.length, ...spec.nouns)}`;
+  return (
+    <Dialog title={`${title}?`} close={() => end()}>
+      <p>
+        The commands are sent {isSerial ? "one" : COMMANDS_MAX} at a time, while this tab stays
+        open. If one fails, the others are still sent.
+        {skipped.length > 0 && ` Skipped: ${pluralize(skipped.length, ...spec.nouns)}.`}
+      </p>
+      <ul class="scroll preview bulk-items" tabIndex={0} aria-label="Selected rows">
+        {[...sent, ...skipped].slice(0, LISTED_MAX).map(({ name, action, off }) => (
+          <li key={name}>
+            <bdi>{name}</bdi>
+            <span class="quiet">{off ? `Skipped: ${off}` : action.consequence}</span>
+            {!off && action.dryRun && <Preview dryRun={action.dryRun} />}
+          </li>
+        ))}
+        <More count={items.length} />
+      </ul>
+      <div class="controls choices">
+        <button type="button" autofocus onClick={() => end()}>
+          Cancel
+        </button>
+        <button
+          type="button"
+          class={isDestructive(command) ? "danger" : "primary"}
+          aria-disabled={!sent.length}
+          onClick={(event) => sent.length && isDeliberate(event) && end(title)}
+        >
+          {title}
+        </button>
+      </div>
+    </Dialog>
+  );
+}
+
+/** Returns "2 done, 1 failed". */
+function tally({ results }: Run): string {
+  const counts = new Map<string, number>();
+  for (const [, word] of results.values()) counts.set(word, (counts.get(word) ?? 0) + 1);
+  return [...counts].map(([word, count]) => `${formatNumber(count)} ${word}`).join(", ");
+}
+
+function Results({ run, close }: { run: Run; close: () => void }) {
+  void progress.value;
+  const all = [...run.results];
+  const isNotable = ([tone]: Result) => tone === "bad" || tone === "unknown";
+  // A list that is cut short must not hide a failure.
+  if (all.length > LISTED_MAX) all.sort(([, a], [, b]) => +isNotable(b) - +isNotable(a));
+  return (
+    <Dialog title={run.title} close={close}>
+      <p role="status">{tally(run)}</p>
+      <ul class="scroll preview bulk-items" tabIndex={0} aria-label="Results">
+        {all.slice(0, LISTED_MAX).map(([name, [tone, word, detail]]) => (
+          <li key={name}>
+            <bdi>{name}</bdi>
+            <span>
+              <State name={word} tone={tone} /> <span class="quiet">{detail}</span>
+            </span>
+          </li>
+        ))}
+        <More count={all.length} />
+      </ul>
+      <div class="controls choices">
+        <button type="button" autofocus onClick={close}>
+          Close
+        </button>
+        <button
+          type="button"
+          aria-disabled={run.isCancelled || !all.some(([, result]) => result === WAITING)}
+          onClick={() => {
+            run.isCancelled = true;
+            progress.value++;
+          }}
+        >
+          Do not send the rest
+        </button>
+      </div>
+    </Dialog>
+  );
+}
+
+interface BulkBarProps {
+  spec: TableSpec;
+  selection: Signal<ReadonlySet<string>>;
+}
+
+/** Returns why an action applies to none of the rows, or "". Large selections are not checked. */
+function whyNone(spec: TableSpec, names: string[], label: string): string {
+  const isOff = (name: string) => itemOf(spec, name, label).off;
+  return names.length <= LISTED_MAX && names.every(isOff) ? isOff(names[0] as string) : "";
+}
+
+export function BulkBar({ spec, selection }: BulkBarProps) {
+  // The items are fixed when the dialog opens, so that the user confirms what is sent.
+  const [items, setItems] = useState<Item[] | null>(null);
+  const [showsResults, showResults] = useState(false);
+  void progress.value;
+  const run = runs.get(spec.kind);
+  const isBusy = !!run && [...run.results.values()].some(isOpen);
+  const names = [...selection.value];
+  const button = (label: string) => {
+    const { command } = itemOf(spec, names[0] as string, label).action;
+    const off = isBusy ? "wait for the previous bulk action" : whyNone(spec, names, label);
+    return (
+      <button
+        type="button"
+        key={label}
+        class={isDestructive(command) ? "destructive" : ""}
+        aria-label={`${label} selected`}
+        aria-disabled={!!off}
+        title={off}
+        onClick={() => off || setItems(names.map((name) => itemOf(spec, name, label)))}
+      >
+        <CommandIcon command={command} />
+        {label}
+      </button>
+    );
+  };
+  return (
+    <>
+      {run && (
+        <div class="bulk-bar" role="group" aria-label="Last bulk action">
+          <p>
+            <b>{run.title}</b>: {tally(run)}
+          </p>
+          <button type="button" onClick={() => showResults(true)}>
+            Results
+          </button>
+          <button
+            type="button"
+            aria-disabled={isBusy}
+            onClick={() => isBusy || (runs.delete(spec.kind) && progress.value++)}
+          >
+            Dismiss
+          </button>
+        </div>
+      )}
+      {names.length > 0 && (
+        <div class="bulk-bar" role="group" aria-label="Bulk actions">
+          <p>
+            <b>{pluralize(names.length, ...spec.nouns)}</b> selected
+          </p>
+          {spec.bulkActions.map(button)}
+          <button
+            type="button"
+            aria-label="Clear selection"
+            onClick={() => {
+              selection.value = new Set();
+            }}
+          >
+            Clear
+          </button>
+        </div>
+      )}
+      {items && (
+        <Confirm
+          spec={spec}
+          items={items}
+          end={(title) => {
+            setItems(null);
+            showResults(!!title);
+            if (title) start(spec, title, items);
+          }}
+        />
+      )}
+      {run && showsResults && <Results run={run} close={() => showResults(false)} />}
+    </>
+  );
+}

@@ -1,0 +1,56 @@
+// How the button of a command looks.
+import {
+  ArrowRightLeft,
+  Ban,
+  CircleCheck,
+  FileCheck,
+  LogIn,
+  LogOut,
+  type LucideIcon,
+  Play,
+  Power,
+  RefreshCcwDot,
+  RotateCw,
+  ScrollText,
+  Shield,
+  ShieldOff,
+  Square,
+} from "lucide-preact";
+
+const ICONS: Record<string, LucideIcon> = {
+  start_process: Play,
+  start_application: Play,
+  restart_sequence: Play,
+  restart_process: RotateCw,
+  restart_application: RotateCw,
+  restart: RotateCw,
+  rolling_restart: RefreshCcwDot,
+  stop_process: Square,
+  stop_application: Square,
+  stop_all_applications: Square,
+  start_args: Play,
+  start_on_host: Play,
+  start_any_process: Play,
+  restart_on_host: RotateCw,
+  stop_on_host: Square,
+  move_process: ArrowRightLeft,
+  change_log_level: ScrollText,
+  enable: CircleCheck,
+  disable: Ban,
+  drain: LogOut,
+  undrain: LogIn,
+  fence: Shield,
+  unfence: ShieldOff,
+  reload_rules: FileCheck,
+  shutdown: Power,
+};
+
+export function CommandIcon({ command }: { command: string }) {
+  const Icon = ICONS[command];
+  return Icon ? <Icon /> : null;
+}
+
+/** Returns whether a command leaves something stopped or cut off, or interrupts the whole cluster. */
+export const isDestructive = (command: string) =>
+  command.startsWith("stop_") ||
+  ["disable", "drain", "fence", "conciliate", "keep_copy", "restart", "shutdown"].includes(command);

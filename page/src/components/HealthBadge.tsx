@@ -1,0 +1,22 @@
+// The health status of the cluster or of an application, as icon, word and colour.
+import { CircleCheck, CircleX, RefreshCw, TriangleAlert } from "lucide-preact";
+import "./HealthBadge.css";
+
+const ICONS = {
+  Healthy: CircleCheck,
+  Progressing: RefreshCw,
+  Degraded: TriangleAlert,
+  Down: CircleX,
+};
+
+/** Renders nothing while the status is not known. */
+export function HealthBadge({ status }: { status: keyof typeof ICONS | undefined }) {
+  if (!status) return null;
+  const Icon = ICONS[status];
+  return (
+    <span class={`health-badge health-${status.toLowerCase()}`}>
+      <Icon />
+      {status}
+    </span>
+  );
+}

@@ -1,0 +1,158 @@
+// Tests of the log viewer's logic. The browser tests are in tests/page/test_texts.py.
+import { expect, test } from "vitest";
+import { coloursOf, contrast } from "./ansi";
+import {
+  asText,
+  LINE_CHARS_MAX,
+  LINES_MAX,
+  LogBuffer,
+  RUNS_MAX,
+  Source,
+  WEIGHT_MAX,
+} from "./buffer";
+import { divide, findMatches, patternOf } from "./matches";
+import { expand, parseSelection } from "./selection";
+import { classify, jsonTokens } from "./structure";
+
+const piece = (text: string, offset = 1, file = "1@a", gap = false) => ({
+  address: file.slice(2),
+  text,
+  offset,
+  file,
+  more: false,
+  gap,
+});
+
+function logs(...chunks: string[]) {
+  const buffer = new LogBuffer();
+  const out = new Source(buffer, "shop:db", "stdout");
+  const err = new Source(buffer, "shop:db", "stderr");
+  for (const chunk of chunks) out.apply(piece(chunk));
+  return { buffer, out, err, texts: () => buffer.lines.map((line) => line.text) };
+}
+
+test("joins a line across chunks, and notes a rotation after the rest of the old file", () => {
+  const { out, texts } = logs("o");
+  for (const each of [piece("ne\r\n\ntwo\n", 0, "2@a"), piece("three", 5, "2@a")]) out.apply(each);
+  expect(texts()).toEqual(["one", "", "two", "the log was rotated", "three"]);
+});
+
+test("colours and text do not depend on where a chunk ends", () => {
+  const text =
+    "a\x1b[1;31mb\r\nc\x1b[2K\x1b]8;;http://x\x1b\\d\x1b]8;;\x07\x1b(B\x1b[0me\x1b[38;5;21mf\n";
+  for (let cut = 0; cut < text.length; cut++) {
+    const { lines } = logs(text.slice(0, cut), text.slice(cut)).buffer;
+    const runs = lines.map((line) => line.runs.map(({ start, style }) => `${start} ${style?.fg}`));
+    expect(lines.map((line) => line.text)).toEqual(["ab", "cdef"]);
+    expect(runs).toEqual([["1 187, 0, 0"], ["0 187, 0, 0", "2 undefined", "3 0, 0, 255"]]);
+  }
+});
+
+test("an unterminated escape sequence hides no output", () => {
+  expect(logs("\x1b]0;one\n", "\x1b[\ntwo\n").texts()).toEqual(["\x1b]0;one", "\x1b[", "two"]);
+});
+
+test("a huge line is bounded, and the reset at its end still applies", () => {
+  const { buffer } = logs(...Array(4).fill("\x1b[31mx\x1b[32my".repeat(1000)), "\x1b[m\nnext");
+  const [huge, next] = buffer.lines;
+  expect([huge?.text.length, huge?.truncatedChars]).toEqual([
+    LINE_CHARS_MAX,
+    8000 - LINE_CHARS_MAX,
+  ]);
+  expect([huge?.runs.length, next?.runs.length]).toEqual([RUNS_MAX, 0]);
+});
+
+test("the buffer drops and counts its oldest lines when they are too many or too long", () => {
+  const many = logs("x\n".repeat(LINES_MAX + 3)).buffer;
+  expect([many.lines.length, many.dropped]).toEqual([LINES_MAX, 3]);
+  const long = logs(`${"x".repeat(4000)}\n`.repeat(WEIGHT_MAX / 4000 + 2)).buffer;
+  expect(long.dropped).toBe(2);
+});
+
+test("merged logs keep their own unfinished lines and colours", () => {
+  const { buffer, out, err, texts } = logs("\x1b[31mhal");
+  err.apply(piece("plain\n"));
+  out.apply(piece("f\n"));
+  expect(texts()).toEqual(["plain", "half"]);
+  expect(buffer.lines.map((line) => line.runs.length)).toEqual([0, 1]);
+  buffer.removeSource(out);
+  expect(texts()).toEqual(["plain"]);
+});
+
+test("a failover is noted once for both channels, and resets the colour", () => {
+  const { buffer, out, err, texts } = logs("\x1b[31mold");
+  err.apply(piece(""));
+  err.apply(piece("", 0, "3@b", true));
+  out.apply(piece("new\n", 4, "2@b", true));
+  expect(texts()).toEqual([
+    "old",
+    "the process has moved from a to b; its last output on a may be missing",
+    "new",
+  ]);
+  expect(buffer.lines.at(-1)).toMatchObject({ address: "b", runs: [] });
+});
+
+test("a download has the sources and the notes, and no control characters", () => {
+  const { buffer, out } = logs("\x1b[31ma\x1bc\u202e\n");
+  out.fail("gone");
+  expect(asText(buffer.lines, 2).split("\n")).toEqual([
+    "[the viewer is full and has dropped 2 earlier lines]",
+    "shop:db a stdout | a␛c‹U+202E›",
+    "shop:db a stdout | [the stdout log cannot be read: gone]",
+    "",
+  ]);
+});
+
+test("every colour is readable in both themes and on every background", () => {
+  const steps = [0, 85, 128, 187, 255];
+  const all = steps.flatMap((r) => steps.flatMap((g) => steps.map((b) => [r, g, b])));
+  const shown = (fg: number[], bg?: number[]) =>
+    coloursOf({ fg: `${fg}`, bg: bg ? `${bg}` : null, decorations: [] })
+      .color?.match(/\d+/g)
+      ?.map(Number) ?? [];
+  const contrasts = all.flatMap((fg) => [
+    contrast(shown(fg).slice(0, 3), [0xfd, 0xe9, 0xe9]),
+    contrast(shown(fg).slice(3), [0x21, 0x2a, 0x4a]),
+    ...all.map((bg) => contrast(shown(fg, bg), bg)),
+  ]);
+  expect(Math.min(...contrasts)).toBeGreaterThanOrEqual(4.5);
+});
+
+test.each([
+  ["2026-01-01 12:00:00,123 WARN disk is full", "warning"],
+  ["2026/01/01 [error] 7#7: refused", "error"],
+  ["time=1 level=debug msg=x", "debug"],
+  ["INFO no ERROR here", "info"],
+  ["found no error in INFORMATION", ""],
+  ['{"msg":"ERROR","level":"Info"}', "info"],
+  ['{"level":50}', "error"],
+  ['{"level":{"toString":1}}', ""],
+  ["    at main.js:1", "warning"],
+])("the level of %s is '%s'", (text, level) => {
+  expect(classify(text, "warning").level).toBe(level);
+});
+
+test("a JSON line is formatted as pairs, with exact numbers", () => {
+  const text = '{"id": 12345678901234567890, "a\\"":"x,\\"y\\":","in":{"b":[1,{}]}}';
+  const shown = jsonTokens(text).map(
+    ({ start, replacement }, index, all) => replacement ?? text.slice(start, all[index + 1]?.start),
+  );
+  expect(shown.join("")).toBe('id=12345678901234567890  a\\"="x,\\"y\\":"  in={"b":[1,{}]}');
+  expect([text, "{broken}"].map((each) => classify(each, "").isJson)).toEqual([true, false]);
+});
+
+test("a text search is literal, and a match may span several colours", () => {
+  expect(findMatches(patternOf("a.", false), "ab A. a.")).toEqual([3, 5, 6, 8]);
+  expect(findMatches(patternOf("^", true), "ab")).toEqual([]);
+  expect(findMatches(patternOf("c", true), "ab")).toBeNull();
+  expect([divide("abcd", 0, 2, [1, 3]), divide("abcd", 2, 4, [1, 3])]).toEqual([
+    ["a", "b", ""],
+    ["", "c", "d"],
+  ]);
+});
+
+test("a selection may contain wildcards, and names with commas", () => {
+  const names = ["a,b:c", "web:one", "web:two", "web2:one"];
+  const entries = parseSelection("web:two,a,b:c,,gone:x,web:*", (name) => names.includes(name));
+  expect(expand(entries, names)).toEqual(["web:two", "a,b:c", "gone:x", "web:one"]);
+});

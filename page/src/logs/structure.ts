@@ -1,0 +1,85 @@
+// Recognises the level of a line and the fields of a JSON line.
+
+/** In ascending order; "" is a line without a level. */
+export const LEVELS = ["", "debug", "info", "warning", "error"] as const;
+export type Level = (typeof LEVELS)[number];
+
+const NAMES: [Level, string][] = [
+  ["debug", "trace debug debg dbg"],
+  ["info", "info inf notice"],
+  ["warning", "warning warn wrn"],
+  ["error", "error erro err severe critical crit alert emerg fatal panic"],
+];
+const BY_NAME = new Map(
+  NAMES.flatMap(([level, names]) => names.split(" ").map((name) => [name, level] as const)),
+);
+const ANY = [...BY_NAME.keys()].join("|");
+/** `ERROR`, `[error]`, `level=error`, `"level":"error"`, or `error:` at the start of the line. */
+const LEVEL = new RegExp(
+  `\\b(${ANY.toUpperCase()})\\b|(?:\\[|level"?[=:] ?"?)(${ANY})\\b|^(${ANY}|Error|Warning):`,
+);
+const LEVEL_CHARS_MAX = 120;
+
+function parseObject(text: string): Record<string, unknown> | undefined {
+  if (!text.startsWith("{") || !text.endsWith("}")) return;
+  try {
+    return JSON.parse(text);
+  } catch {
+    return;
+  }
+}
+
+/** Returns a line's level. An indented line, as in a stack trace, has that of the line before. */
+export function classify(text: string, before: Level): { level: Level; isJson: boolean } {
+  const fields = parseObject(text);
+  if (fields) {
+    const name = fields.level ?? fields.severity ?? fields.levelname ?? fields["log.level"];
+    // pino and Bunyan use numbers: 20 is debug and 50 is error.
+    const level =
+      typeof name === "number"
+        ? LEVELS[Math.max(1, Math.min(4, Math.floor(name / 10) - 1))]
+        : BY_NAME.get(typeof name === "string" ? name.toLowerCase() : "");
+    return { level: level ?? "", isJson: true };
+  }
+  const [, upper, marked, leading] = LEVEL.exec(text.slice(0, LEVEL_CHARS_MAX)) ?? [];
+  const level = BY_NAME.get((upper ?? marked ?? leading ?? "").toLowerCase());
+  return { level: level ?? (/^\s/.test(text) ? before : ""), isJson: false };
+}
+
+/** A part of a JSON line, from `start` until the next token. */
+export interface Token {
+  start: number;
+  kind: "key" | "string" | "literal" | "punctuation";
+  /** Displayed in place of the part. */
+  replacement?: string;
+}
+
+const TOKEN = /"(?:[^"\\]|\\.)*"|\s*[{}[\]:,]\s*|[^\s"{}[\]:,]+/gs;
+const OUTERMOST: Record<string, string> = { "{": "", "}": "", ":": "=", ",": "  " };
+
+/**
+ * Formats a valid JSON object as `key=value` pairs. It works on the text and not on the parsed
+ * value, so that large numbers stay exact and the positions of search matches remain valid.
+ */
+export function jsonTokens(text: string): Token[] {
+  const parts = [...text.matchAll(TOKEN)];
+  let depth = 0;
+  return parts.flatMap(({ 0: part, index: start }, index): Token[] => {
+    const sign = part.trim();
+    if (sign === "{" || sign === "[") depth++;
+    const isOutermost = depth === 1;
+    if (sign === "}" || sign === "]") depth--;
+    if (/^[{}[\]:,]/.test(sign))
+      return [
+        { start, kind: "punctuation", replacement: isOutermost ? OUTERMOST[sign] : undefined },
+      ];
+    if (parts[index + 1]?.[0].trim() !== ":")
+      return [{ start, kind: part.startsWith('"') ? "string" : "literal" }];
+    if (!isOutermost) return [{ start, kind: "key" }];
+    return [
+      { start, kind: "punctuation", replacement: "" },
+      { start: start + 1, kind: "key" },
+      { start: start + part.length - 1, kind: "punctuation", replacement: "" },
+    ];
+  });
+}

@@ -1,0 +1,189 @@
+// The full-width view of one application: its health, its actions, and its start order as a graph.
+import { useSignal } from "@preact/signals";
+import { ScrollText } from "lucide-preact";
+import { useCallback, useMemo } from "preact/hooks";
+import { ActionBar } from "../actions/ActionBar";
+import { applicationActions, builtInReason } from "../actions/catalogue";
+import { Availability } from "../components/Availability";
+import { Cell, Grid } from "../components/Grid";
+import { HealthBadge } from "../components/HealthBadge";
+import {
+  GraphLegend,
+  Progress,
+  type Reasons,
+  reasonText,
+  StartGraph,
+} from "../components/StartGraph";
+import { Answered, Name, State } from "../components/text";
+import { WhatIf } from "../components/WhatIf";
+import { RuleText, Sheet } from "../detail/Panel";
+import { applications, clusterSummary, processes, revision, rulesDigest } from "../state/cluster";
+import { pluralize } from "../state/format";
+import { buildGraph, type GraphNode, inStartOrder } from "../state/graph";
+import { useQuery } from "../state/query";
+import { linkTo, linkWith, query } from "../state/route";
+import { Failure } from "./Applications";
+import { ProcessState, placesText, useProcessNames } from "./Processes";
+import { OwnTimeline } from "./Timeline";
+import "./Application.css";
+
+const subjectOf = (name: string) => `${name.includes(":") ? "process" : "application"}:${name}`;
+
+/** The processes in start order: all of them, or those of one node of the graph. */
+function Members({
+  names,
+  group,
+  reasons,
+}: {
+  names: string[];
+  group?: GraphNode;
+  reasons: Reasons;
+}) {
+  const latest = useSignal(reasons);
+  latest.value = reasons;
+  const Cells = useCallback(({ name }: { name: string }) => {
+    const body = processes.get(name)?.body;
+    const reason = latest.value.get(name);
+    const isProcess = name.includes(":");
+    return (
+      <>
+        <Cell>{reason && reason.start_sequence > 0 ? reason.start_sequence : "—"}</Cell>
+        <Cell title={name}>
+          <Name kind={isProcess ? "process" : "application"} name={name} inGrid />
+        </Cell>
+        <Cell>
+          {isProcess ? (
+            <ProcessState body={body} />
+          ) : (
+            <State name={applications.get(name)?.statename ?? "UNKNOWN"} />
+          )}
+        </Cell>
+        <Cell>{placesText(body)}</Cell>
+        <Cell title={reason?.why}>{reasonText(reason)}</Cell>
+      </>
+    );
+  }, []);
+  return (
+    <>
+      {group && (
+        <p class="padded">
+          One node of the graph, with {pluralize(group.names.length, "row")}.{" "}
+          <a href={linkWith({ group: "" })}>Show all processes</a>
+        </p>
+      )}
+      <Grid
+        label="Start sequence"
+        kind="start-order"
+        columns={["Step", "Name", "State", "Hosts", "Reason"]}
+        keys={group?.names ?? names}
+        Cells={Cells}
+        subjectOf={subjectOf}
+        scope={group?.id}
+        empty="This application has no processes."
+      />
+    </>
+  );
+}
+
+function OneApplication({ name }: { name: string }) {
+  const body = applications.get(name);
+  const names = useProcessNames({ application: name });
+  const rule = useQuery(
+    "get_application_rules",
+    { name },
+    { version: `${rulesDigest.value} ${!body}` },
+  );
+  void revision.value;
+  const states = names.map((each) => processes.peek(each)?.body.statename);
+  const answer = useQuery(
+    "why_application",
+    { name },
+    { everyMs: 2000, version: `${rulesDigest.value} ${body?.statename} ${states}` },
+  );
+  const members = answer.value ?? [];
+  const [reasons, shape] = useMemo(
+    () => [
+      new Map(members.map((each) => [each.namespec, each])),
+      JSON.stringify(members.map((each) => [each.namespec, each.start_sequence, each.requires])),
+    ],
+    [answer.value],
+  );
+  const [graph, ordered] = useMemo(
+    () => [buildGraph(members), inStartOrder(members).map((each) => each.namespec)],
+    [shape],
+  );
+  const group = graph.nodes.find((node) => node.id === query.value.group);
+  const sections = {
+    Graph: (
+      <Answered answer={answer}>
+        {() => (
+          <>
+            <StartGraph graph={graph} reasons={reasons} />
+            <GraphLegend />
+          </>
+        )}
+      </Answered>
+    ),
+    Processes: (
+      <Answered answer={answer}>
+        {() => <Members names={ordered} group={group} reasons={reasons} />}
+      </Answered>
+    ),
+    "What if": <WhatIf kind="application" name={name} />,
+    Rules: (
+      <Sheet>
+        <Answered answer={rule}>{(rule) => <RuleText rule={rule} />}</Answered>
+      </Sheet>
+    ),
+    Timeline: <OwnTimeline filter={{ application: name }} />,
+  };
+  const titles = Object.keys(sections) as (keyof typeof sections)[];
+  const open = titles.find((title) => title.toLowerCase() === query.value.section) ?? "Graph";
+  return (
+    <section class="box application-view">
+      <div class="application-head">
+        <div class="application-summary">
+          <h2>
+            <a href={linkTo("applications")}>Applications</a> <span aria-hidden="true">/</span>{" "}
+            <bdi title={name}>{name}</bdi>
+          </h2>
+          <p class="application-status">
+            <HealthBadge status={clusterSummary.value.application_health[name]} />
+            <State name={body?.statename ?? "removed"} />
+            <Failure name={name} />
+            <a class="button small" href={linkTo("logs", { of: `${name}:*` })}>
+              <ScrollText /> Logs
+            </a>
+          </p>
+          <Progress names={names} reasons={reasons} />
+        </div>
+        <ActionBar
+          place={`application:${name}`}
+          actions={applicationActions(name, !!rule.value?.managed)}
+          off={body ? builtInReason(name) || rule.problem : "no host has this application"}
+          isLoading={!rule.value && !rule.problem}
+        />
+      </div>
+      <Availability name={name} />
+      <nav aria-label="Sections">
+        {titles.map((title) => (
+          <a
+            key={title}
+            href={linkWith({ section: title.toLowerCase(), group: "" })}
+            aria-current={title === open}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      <div class="tab" key={open}>
+        {sections[open]}
+      </div>
+    </section>
+  );
+}
+
+export function Application() {
+  const name = query.value.name ?? "";
+  return <OneApplication key={name} name={name} />;
+}

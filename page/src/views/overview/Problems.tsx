@@ -1,0 +1,203 @@
+// The problems of the cluster, which the server groups by cause, with the buttons that help.
+import { ArrowRight, CircleCheck, CircleHelp, CircleX, TriangleAlert } from "lucide-preact";
+import { useState } from "preact/hooks";
+import { ActionDialog, disabledReason, isDeliberate } from "../../actions/ActionBar";
+import { type Action, conflictActions } from "../../actions/catalogue";
+import { sendCommand } from "../../actions/commands";
+import { CommandIcon, isDestructive } from "../../actions/look";
+import { repairAction } from "../../actions/repairs";
+import type { ClusterProblem } from "../../api/types";
+import { HeldList } from "../../components/held";
+import { Age, Name, Sentence } from "../../components/text";
+import { clusterSummary, freshness, processes } from "../../state/cluster";
+import { formatNumber, pluralize } from "../../state/format";
+import { useQuery } from "../../state/query";
+import { linkTo } from "../../state/route";
+
+const PROCESSES_MAX = 5;
+/** Limits the queries: a network partition may leave hundreds of conflicts, and each is costly. */
+const DATED_MAX = 10;
+
+/** The hosts on which a process in conflict runs, and for how long. */
+function Copies({ name, isDated }: { name: string; isDated: boolean }) {
+  const places = processes.get(name)?.body.addresses ?? [];
+  const facts = useQuery("get_process_facts", isDated ? { namespec: name } : null, {
+    version: places.join(),
+  }).value;
+  return (
+    <ul class="affected">
+      {places.slice(0, PROCESSES_MAX).map((host) => {
+        const dateMs = facts?.find((each) => each.address === host)?.event_time_ms;
+        return (
+          <li key={host}>
+            <TriangleAlert class="busy" />
+            <p>
+              runs on <Name kind="host" name={host} />
+              {!!dateMs && (
+                <>
+                  {" "}
+                  for <Age dateMs={dateMs} />
+                </>
+              )}
+            </p>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}
+
+function Affected({ problem }: { problem: ClusterProblem }) {
+  const shown = problem.processes.slice(0, PROCESSES_MAX);
+  const more = problem.more + problem.processes.length - shown.length;
+  // The title and the reason already describe a process that is the subject of the problem.
+  if (shown.every(({ namespec }) => problem.subject === `process:${namespec}`)) return null;
+  return (
+    <ul class="affected">
+      {shown.map(({ namespec, has_moved, address, reason }) => (
+        <li key={namespec}>
+          {has_moved ? <ArrowRight class="good" /> : <CircleX class="bad" />}
+          <p>
+            <Name kind="process" name={namespec} />{" "}
+            {has_moved ? `moved to ${address}` : <span class="quiet">— {reason}</span>}
+          </p>
+        </li>
+      ))}
+      {more > 0 && (
+        <li>
+          <a href={linkTo("processes", { wrong: "1" })}>and {formatNumber(more)} more</a>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+/** A list that is in use, and a dialog, keep showing a problem that has ended. */
+const endedReason = (id: string) =>
+  !clusterSummary.value.problems.some((each) => each.id === id) && "this problem has ended";
+
+type Ask = (request: { id: string; action: Action }) => void;
+
+function Buttons({ id, actions, ask }: { id: string; actions: Action[]; ask: Ask }) {
+  const reasons = actions.map((action) => disabledReason(action, endedReason(id)));
+  const reason = reasons.find(Boolean);
+  return actions.length ? (
+    <>
+      <div class="controls">
+        {actions.map((action, index) => (
+          <button
+            type="button"
+            key={action.title}
+            class={isDestructive(action.command) ? "small destructive" : "small"}
+            aria-disabled={!!reasons[index]}
+            title={reasons[index]}
+            onClick={(event) => !reasons[index] && isDeliberate(event) && ask({ id, action })}
+          >
+            <CommandIcon command={action.command} />
+            {action.label}
+          </button>
+        ))}
+      </div>
+      {reason && (
+        <p class="quiet">
+          <Sentence text={`Unavailable: ${reason}`} />
+        </p>
+      )}
+    </>
+  ) : null;
+}
+
+interface ProblemProps {
+  problem: ClusterProblem;
+  /** The position among the conflicts, or -1 for any other problem. */
+  conflictIndex: number;
+  ask: Ask;
+}
+
+function Problem({ problem, conflictIndex, ask }: ProblemProps) {
+  const { id, subject, title, reason, actions } = problem;
+  const conflicts = clusterSummary.value.conflicts.length;
+  return (
+    <>
+      <TriangleAlert class="bad" />
+      <h3>
+        <Sentence text={title} />
+      </h3>
+      {reason && (
+        <p>
+          <Sentence text={reason} />
+        </p>
+      )}
+      {conflictIndex < 0 ? (
+        <Affected problem={problem} />
+      ) : (
+        <Copies name={subject.slice("process:".length)} isDated={conflictIndex < DATED_MAX} />
+      )}
+      <Buttons id={id} actions={actions.map(repairAction)} ask={ask} />
+      {conflictIndex === 0 && (
+        <>
+          <p class="quiet">
+            Or apply a strategy{conflicts > 1 && ` to all ${pluralize(conflicts, "conflict")}`}:
+          </p>
+          <Buttons id={id} actions={conflictActions()} ask={ask} />
+        </>
+      )}
+    </>
+  );
+}
+
+function NoProblems() {
+  const { cluster_health } = clusterSummary.value;
+  if (freshness.value !== "live")
+    return (
+      <>
+        <CircleHelp />
+        Unknown until the connection is live again
+      </>
+    );
+  // A member of a large cluster sees that processes have failed, but cannot diagnose them.
+  return cluster_health === "Degraded" || cluster_health === "Down" ? (
+    <>
+      <CircleHelp />
+      This host does not know the cause. Open the web UI of a director, or see the{" "}
+      <a href={linkTo("processes", { wrong: "1" })}>processes with problems</a>.
+    </>
+  ) : (
+    <>
+      <CircleCheck class="good" />
+      No problems
+    </>
+  );
+}
+
+export function Problems() {
+  // The dialog keeps its action, whatever happens to the list.
+  const [asked, ask] = useState<Parameters<Ask>[0] | null>(null);
+  const all = clusterSummary.value.problems;
+  const conflicts = all.filter(({ cause }) => cause === "conflict");
+  const items = new Map(
+    all.map((each) => [
+      each.id,
+      <Problem problem={each} conflictIndex={conflicts.indexOf(each)} ask={ask} />,
+    ]),
+  );
+  return (
+    <section class="box problems-box">
+      <div class="box-head">
+        <h2>Problems {all.length > 0 && <span class="count">{all.length}</span>}</h2>
+      </div>
+      <HeldList label="Problems" class="problems" items={items} empty={<NoProblems />} />
+      {asked && (
+        <ActionDialog
+          action={asked.action}
+          off={disabledReason(asked.action, endedReason(asked.id))}
+          end={(action) => {
+            ask(null);
+            // No view has this place, so the result appears in the footer and outlasts the problem.
+            if (action) sendCommand(action, "problems");
+          }}
+        />
+      )}
+    </section>
+  );
+}

@@ -1,0 +1,63 @@
+"""Converts the health status and the grouped problems to the format of the API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from itertools import islice
+from typing import Any
+
+from supvisors.core import ClusterView
+from supvisors.core.health import (
+    PROBLEMS_MAX,
+    Problem,
+    assess_health,
+    group_problems,
+    other_problems,
+)
+from supvisors.model import HealthLevel
+
+
+def health_fields(view: ClusterView) -> dict[str, Any]:
+    """Return `cluster_health`, `application_health` and `problems` for a status or a summary."""
+    health = assess_health(view)
+    return {
+        "cluster_health": health.cluster.value,
+        "application_health": {name: level.value for name, level in health.applications.items()},
+        "problems": [_problem_body(each) for each in group_problems(view)],
+    }
+
+
+def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[str]) -> dict[str, Any]:
+    """Return the warnings and health fields of a director's result, plus a member's warnings.
+
+    A director of an older version sends no health status. The cluster is then not called Healthy,
+    its applications have no status, and each warning is a problem of its own.
+    """
+    known = dict.fromkeys(relayed["warnings"])
+    added = [text for text in dict.fromkeys(own) if text not in known]
+    warnings = (*known, *added)
+    is_older = not relayed.get("cluster_health")
+    assumed = HealthLevel.DEGRADED if relayed["master"] else HealthLevel.DOWN
+    problems = islice(other_problems(warnings if is_older else added, "member"), PROBLEMS_MAX)
+    return {
+        "warnings": warnings,
+        "cluster_health": assumed.value if is_older else relayed["cluster_health"],
+        "application_health": relayed.get("application_health", {}),
+        "problems": [*relayed.get("problems", ()), *map(_problem_body, problems)],
+    }
+
+
+def _problem_body(problem: Problem) -> dict[str, object]:
+    return {
+        "id": problem.key,
+        "cause": problem.cause.value,
+        "subject": problem.subject,
+        "title": problem.title,
+        "reason": problem.reason,
+        "processes": [each._asdict() for each in problem.processes],
+        "more": problem.more,
+        "actions": [
+            {"label": each.label, "command": each.command, "params": dict(each.params)}
+            for each in problem.actions
+        ],
+    }

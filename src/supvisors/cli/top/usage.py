@@ -1,0 +1,114 @@
+"""The CPU and memory use of hosts and processes, for the tables of `top`.
+
+Drawing a figure is what requests it. A host is therefore polled only while one of its figures is on
+the screen, or while a table is sorted by such figures.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+from supvisors.api.results import HostStatistics, ProcessStatistics
+from supvisors.cli.top.poller import Poller
+from supvisors.cli.top.port_reader import now_s
+from supvisors.client.errors import CommandError
+
+#: How often a host is polled for a figure on the screen, and for one that only sorts a row.
+SHOWN_PERIOD_S: Final = 5.0
+SORTED_PERIOD_S: Final = 30.0
+#: An older figure is not shown. It still sorts its row, as polling 1,000 hosts takes minutes.
+SHOWN_AGE_MAX_S: Final = 20.0
+#: A host is no longer polled if its figures were not needed for this long.
+DEMAND_S: Final = 2.0
+#: These allow 20 queries per second at most.
+THREADS: Final = 4
+PAUSE_S: Final = 0.2
+
+_HOST: Final = "get_host_statistics"
+_PROCESSES: Final = "get_process_statistics"
+#: A method and a host.
+_Query = tuple[str, str]
+
+
+class _Reading(NamedTuple):
+    asked_s: float
+    value: Any
+
+
+_NEVER: Final = _Reading(-math.inf, None)
+
+
+class UsageReader:
+    """Polls the statistics that were recently needed, in threads.
+
+    Args:
+        call_rpc: calls a method of the agent; raises `CommandError`.
+    """
+
+    def __init__(self, call_rpc: Callable[[str, str], Any]) -> None:
+        self._call_rpc = call_rpc
+        self._readings: dict[_Query, _Reading] = {}
+        #: When each query was last needed, by whether its figure was on the screen.
+        self._needed_s: dict[bool, dict[_Query, float]] = {True: {}, False: {}}
+        self._pending: set[_Query] = set()
+        self._lock = threading.Lock()
+        self._pollers = [Poller(self._poll) for _ in range(THREADS)]
+
+    def host(self, name: str, *, is_shown: bool) -> HostStatistics | None:
+        """Return the last figures of a host, or None if they are unknown."""
+        found: HostStatistics | None = self._reading((_HOST, name), is_shown=is_shown).value
+        return found
+
+    def process(
+        self, name: str, host: str, changed_s: float, *, is_shown: bool
+    ) -> ProcessStatistics | None:
+        """Return the last figures of the copy of a process on a host, or None if they are unknown.
+
+        Args:
+            changed_s: when the process last changed, by `now_s`. Figures that were requested before
+                may belong to an earlier run.
+        """
+        asked_s, by_name = self._reading((_PROCESSES, host), is_shown=is_shown)
+        found: ProcessStatistics | None = (by_name or {}).get(name)
+        return found if asked_s >= changed_s else None
+
+    def close(self) -> None:
+        for poller in self._pollers:
+            poller.close()
+
+    def _reading(self, query: _Query, *, is_shown: bool) -> _Reading:
+        self._needed_s[is_shown][query] = at_s = now_s()
+        reading = self._readings.get(query, _NEVER)
+        return _NEVER if is_shown and reading.asked_s < at_s - SHOWN_AGE_MAX_S else reading
+
+    def _next_query(self) -> _Query | None:
+        """Return the query that has been due the longest, preferring figures on the screen."""
+        at_s = now_s()
+        for is_shown, period_s in ((True, SHOWN_PERIOD_S), (False, SORTED_PERIOD_S)):
+            waiting = [
+                (self._readings.get(query, _NEVER).asked_s, query)
+                for query, needed_s in self._needed_s[is_shown].copy().items()
+                if needed_s > at_s - DEMAND_S and query not in self._pending
+            ]
+            if waiting and min(waiting)[0] < at_s - period_s:
+                return min(waiting)[1]
+        return None
+
+    def _poll(self) -> float:
+        with self._lock:
+            if (query := self._next_query()) is None:
+                return PAUSE_S
+            self._pending.add(query)
+        asked_s = now_s()
+        try:
+            value = self._call_rpc(*query)
+        except CommandError:
+            value = None  # `supvisors stats` shows the reason
+        if value is not None and query[0] == _PROCESSES:
+            value = {each["namespec"]: each for each in value}
+        self._readings[query] = _Reading(asked_s, value)
+        self._pending.discard(query)
+        return PAUSE_S

@@ -1,0 +1,267 @@
+"""Computes the health status of the cluster and its applications, and groups problems by cause.
+
+The functions are pure and read only a `ClusterView`. Their cost grows with the number of
+applications, findings and starts in progress. Warnings of the cause "other" may differ between
+hosts, so they never affect the health status. See docs/health-status.md.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from supvisors.core.findings import Action, Finding, ProblemCause
+from supvisors.core.view import ClusterView
+from supvisors.model import (
+    AddressState,
+    ApplicationState,
+    HealthLevel,
+    HealthState,
+    ProcessState,
+    SupvisorsState,
+)
+from supvisors.patterns import OWN_GROUPS
+
+#: Further problems are combined into one.
+PROBLEMS_MAX: Final = 50
+#: A problem lists at most this many processes, and offers at most this many commands for them.
+PROCESSES_MAX: Final = 20
+ACTIONS_MAX: Final = 8
+
+_RANK: Final = {level: rank for rank, level in enumerate(HealthLevel)}
+_ORDER: Final = {cause: rank for rank, cause in enumerate(ProblemCause)}
+_CHANGING: Final = (ApplicationState.STARTING, ApplicationState.STOPPING)
+_SETTLED: Final = (SupvisorsState.OPERATION, SupvisorsState.CONCILIATION)
+#: The commands that are accepted without a master or a quorum.
+_WITHOUT_MASTER: Final = frozenset({"absent", "unfence", "recover_quorum"})
+#: The words that start a reason and are not the name of a host or process.
+_OPENINGS: Final = frozenset({"it", "its", "no", "the"})
+_NO_DIGITS: Final = str.maketrans("", "", "0123456789")
+_ID_LENGTH_MAX: Final = 80
+
+
+class Health(NamedTuple):
+    """The health status of the cluster, and of each application by name."""
+
+    cluster: HealthLevel
+    applications: Mapping[str, HealthLevel]
+
+
+class AffectedProcess(NamedTuple):
+    """A process within a problem. `address` is its new host if it has moved."""
+
+    namespec: str
+    has_moved: bool
+    address: str
+    reason: str
+
+
+class Problem(NamedTuple):
+    """The findings that have one cause.
+
+    Attributes:
+        key: the same for as long as the problem lasts.
+        processes: those that are down come first. `more` is the number that were left out.
+        warnings: all the warnings that it stands for. No other problem has them.
+    """
+
+    key: str
+    cause: ProblemCause
+    subject: str
+    title: str
+    reason: str
+    processes: tuple[AffectedProcess, ...] = ()
+    more: int = 0
+    actions: tuple[Action, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+# --- the health status ---------------------------------------------------------------------
+
+
+def assess_health(view: ClusterView) -> Health:
+    """Return the health status of the cluster and of each of its applications."""
+    levels = {each.application_name: HealthLevel.HEALTHY for each in view.applications}
+    running = {
+        each.application_name
+        for each in view.applications
+        if each.state is not ApplicationState.STOPPED
+    }
+    cluster = HealthLevel.HEALTHY if view.supvisors.state in _SETTLED else HealthLevel.PROGRESSING
+    for name in _changing(view):
+        levels[name] = HealthLevel.PROGRESSING
+        cluster = HealthLevel.PROGRESSING
+    is_any_running = bool(running - OWN_GROUPS.keys())
+    for finding in (*view.findings, *_estimated(view)):
+        name = finding.namespec.partition(":")[0]
+        if name:
+            level = _effect(finding, is_rest_running=name in running)
+            levels[name] = _worst((levels.get(name, level), level))
+        level = _effect(finding, is_rest_running=is_any_running or name in OWN_GROUPS)
+        cluster = _worst((cluster, level))
+    if view.master is None or not view.has_quorum:
+        cluster = HealthLevel.DOWN
+    return Health(
+        cluster, {e.application_name: levels[e.application_name] for e in view.applications}
+    )
+
+
+def _effect(finding: Finding, *, is_rest_running: bool) -> HealthLevel:
+    return HealthLevel.DOWN if finding.is_down and not is_rest_running else finding.impact
+
+
+def _worst(levels: Iterable[HealthLevel]) -> HealthLevel:
+    return max(levels, key=_RANK.__getitem__)
+
+
+def _changing(view: ClusterView) -> Iterator[str]:
+    """Yield the applications in which something starts, stops, moves or is not ready yet."""
+    yield from (each.application_name for each in view.applications if each.state in _CHANGING)
+    yield from (each.application_name for each in view.health if each.state is HealthState.WAITING)
+    for plan in view.plans:
+        yield from (name.partition(":")[0] for name in (*plan.active, *plan.waiting))
+
+
+def _estimated(view: ClusterView) -> Iterator[Finding]:
+    """On a member, which cannot diagnose processes, yield what their statuses reveal."""
+    if not view.directors or view.local in view.directors:
+        return
+    for status in view.applications:
+        if status.major_failure or status.minor_failure:
+            impact = HealthLevel.DOWN if status.major_failure else HealthLevel.DEGRADED
+            yield Finding("", subject=f"process:{status.application_name}:*", impact=impact)
+    reporting = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
+    for each in view.processes:
+        has_failed = each.state is ProcessState.FATAL or not each.expected_exit
+        if has_failed or each.state is ProcessState.UNKNOWN or set(each.addresses) - reporting:
+            subject = f"process:{each.application_name}:{each.process_name}"
+            yield Finding("", subject=subject, impact=HealthLevel.DEGRADED, is_down=has_failed)
+
+
+# --- problems ------------------------------------------------------------------------------
+
+
+def group_problems(view: ClusterView) -> tuple[Problem, ...]:
+    """Return the problems of the cluster, the worst first. Each warning is in exactly one."""
+    diagnosed = [each for each in view.findings if each.cause is not ProblemCause.OTHER]
+    hosts = {each.host: each for each in reversed(diagnosed) if each.host}
+    down = {each.namespec: each for each in diagnosed if each.is_down}
+    groups: dict[tuple[ProblemCause, str], list[Finding]] = {}
+    for finding in diagnosed:
+        root = _root(finding, down)
+        root = hosts.get(root.lost_with or root.host, root)
+        group = groups.setdefault((root.cause, root.subject), [])
+        if finding is root and not (group and group[0].subject == root.subject):
+            group.insert(0, finding)
+        else:
+            group.append(finding)
+    ranked = sorted(groups.values(), key=_severity)
+    may_command = view.master is not None and view.has_quorum
+    problems = [_problem(group, may_command) for group in ranked[:PROBLEMS_MAX]]
+    problems += [
+        Problem("", ProblemCause.OTHER, "", "", "", warnings=_warnings(group))
+        for group in ranked[PROBLEMS_MAX:]
+    ]
+    covered = {each.warning for each in diagnosed}
+    problems += other_problems(text for text in view.warnings if text not in covered)
+    if len(problems) <= PROBLEMS_MAX:
+        return tuple(problems)
+    rest = problems[PROBLEMS_MAX - 1 :]
+    title = f"{len(rest)} more problems"
+    reason = "They are less serious than those above, or equally so. The warnings list them all."
+    texts = tuple(text for each in rest for text in each.warnings)
+    last = Problem("other:more", ProblemCause.OTHER, "", title, reason, warnings=texts)
+    return (*problems[: PROBLEMS_MAX - 1], last)
+
+
+def other_problems(warnings: Iterable[str], prefix: str = "other") -> Iterator[Problem]:
+    """Yield a problem of the cause "other" for each distinct warning. IDs start with `prefix`."""
+    seen: Counter[str] = Counter()
+    for text in dict.fromkeys(warnings):
+        key = text.translate(_NO_DIGITS)[:_ID_LENGTH_MAX]  # counts and durations change
+        seen[key] += 1
+        title, _, hint = text.partition(". Hint: ")
+        reason = f"{hint[0].upper()}{hint[1:]}." if hint else ""
+        identity = f"{prefix}:{key}:{seen[key]}"
+        yield Problem(identity, ProblemCause.OTHER, "", title, reason, warnings=(text,))
+
+
+def _root(finding: Finding, down: Mapping[str, Finding]) -> Finding:
+    """Return the finding of the process whose failure explains this one, or else this one."""
+    root = finding
+    seen = set()
+    while not root.lost_with and root.blocked_by in down:
+        if root.blocked_by in seen:
+            return finding
+        seen.add(root.blocked_by)
+        root = down[root.blocked_by]
+    return root
+
+
+def _severity(group: Sequence[Finding]) -> tuple[int, int, str]:
+    worst = _worst(each.impact for each in group)
+    return -_RANK[worst], _ORDER[group[0].cause], group[0].subject
+
+
+def _warnings(group: Iterable[Finding]) -> tuple[str, ...]:
+    return tuple(each.warning for each in group if each.warning)
+
+
+def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
+    """Return the problem for findings of which the first is the cause of the others."""
+    first = group[0]
+    affected = sorted(
+        (each for each in group if each.namespec),
+        key=lambda each: (each.has_moved, -_RANK[each.impact], bool(each.blocked_by)),
+    )
+    offered = [*dict.fromkeys(each for found in affected for each in found.actions)][:ACTIONS_MAX]
+    offered += dict.fromkeys(
+        each for found in group if not found.namespec for each in found.actions
+    )
+    return Problem(
+        f"{first.cause}:{first.subject.partition(':')[2]}".removesuffix(":"),
+        first.cause,
+        first.subject,
+        _title(first, affected),
+        _sentence(first.reason),
+        tuple(
+            AffectedProcess(each.namespec, each.has_moved, each.address, each.reason)
+            for each in affected[:PROCESSES_MAX]
+        ),
+        max(0, len(affected) - PROCESSES_MAX),
+        tuple(each for each in offered if may_command or each.command in _WITHOUT_MASTER),
+        _warnings(group),
+    )
+
+
+def _title(first: Finding, affected: Sequence[Finding]) -> str:
+    title = first.title
+    lost = [each for each in affected if first.host and each.lost_with]
+    own = [each for each in affected if each.subject == first.subject]
+    if own and not first.is_down and first.address:
+        title += f" on {first.address}" if len(own) == 1 else f" on {len(own)} hosts"
+    moved = sum(each.has_moved for each in lost)
+    moving = sum(each.is_moving for each in lost)
+    unknown = sum(each.may_still_run for each in lost)
+    left = len(lost) - moved - moving - unknown
+    counts = [
+        (moved, "moved"),
+        (moving, "is moving" if moving == 1 else "are moving"),
+        (left, "did not" if moved and not moving else "did not move"),
+        (unknown, "may still run"),
+    ]
+    parts = [(count, text) for count, text in counts if count]
+    if parts:
+        (count, text), *rest = parts
+        head = f"{count} {'process' if count == 1 else 'processes'} {text}"
+        title += ": " + ", ".join([head, *(f"{count} {text}" for count, text in rest)])
+    if blocked := len(affected) - len(lost) - len(own):
+        others = "1 other process is" if blocked == 1 else f"{blocked} other processes are"
+        title += f"; {others} down as a result"
+    return title
+
+
+def _sentence(phrase: str) -> str:
+    is_word = phrase.partition(" ")[0] in _OPENINGS
+    return f"{phrase[0].upper()}{phrase[1:]}." if is_word else f"{phrase}."

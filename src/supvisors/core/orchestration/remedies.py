@@ -1,0 +1,108 @@
+"""Chooses the commands that would help a process, and that the master would accept.
+
+Whether the cluster has a master is checked later, when the problems are grouped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from supvisors.core.findings import Action, action
+from supvisors.core.orchestration import explain
+from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, Slot, State
+from supvisors.core.reconciler.placement import obstacle
+from supvisors.core.state.address import Address
+from supvisors.core.state.process import Process
+from supvisors.core.view import Intent
+from supvisors.model import AddressState
+from supvisors.patterns import OWN_GROUPS
+
+#: In these states a program starts by itself as soon as it can.
+_WAITING: Final = IN_PROGRESS | {State.BLOCKED, State.ABSENT, State.UNSCHEDULABLE}
+#: For these reasons a program may still be running, so it is not started again.
+_MAY_RUN: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
+
+
+def keep(name: str, host: str) -> Action:
+    """Return the command that resolves a conflict in favour of the copy on `host`."""
+    return action(f"Keep the copy on {host}", "keep_copy", namespec=name, address=host)
+
+
+def restart(process: Process, address: Address) -> list[Action]:
+    """Return the command that restarts a process on a host, if that host reports."""
+    name = process.namespec
+    label = f"Restart {name} on {address.name}"
+    found = action(label, "restart_on_host", namespec=name, address=address.name)
+    return [found] if address.state is AddressState.RUNNING else []
+
+
+def for_copy(
+    cluster: Cluster, process: Process, host: str, outcome: Outcome | None
+) -> list[Action]:
+    """Return the command that starts the copy of a process on one host, if that would work."""
+    name = process.namespec
+    if process.group in OWN_GROUPS or not cluster.host(host).accepts_starts:
+        return []
+    if process.managed and (
+        outcome is None
+        or not _needs_start(outcome)
+        or _missing_entry(outcome.slot)
+        or not _fits(cluster, outcome.slot)
+    ):
+        return []
+    return [action(f"Start {name} on {host}", "start_on_host", namespec=name, address=host)]
+
+
+def for_outage(
+    cluster: Cluster, process: Process, outcomes: Sequence[Outcome], held: Intent | None
+) -> tuple[list[Action], str]:
+    """Return the commands for a process that runs nowhere, and why a start would fail, or ''.
+
+    Args:
+        held: the command that has stopped or disabled it.
+    """
+    name = process.namespec
+    if held is not None and held.wanted == "disabled":
+        return [action(f"Enable {name}", "enable", namespec=name)], ""
+    start = action(f"Start {name}", "start_process", namespec=name)
+    if not process.managed:
+        hosts = (cluster.host(address.name) for address in process.infos)
+        fits = any(host.accepts_starts and host.drain is None for host in hosts)
+        return [start] if fits and process.group not in OWN_GROUPS else [], ""
+    if any(each.status.reason is Reason.HALTED for each in outcomes):
+        return [action(f"Start {process.group}", "start_application", name=process.group)], ""
+    idle = [each.slot for each in outcomes if _needs_start(each)]
+    if entry := next(filter(None, map(_missing_entry, idle)), ""):
+        return [], f"it requires {entry}"
+    if any(_fits(cluster, slot) for slot in idle):
+        return [start], ""
+    unplaced = [
+        each.slot
+        for each in outcomes
+        if each.status.state is State.UNSCHEDULABLE or each.status.reason is Reason.HOST_DRAINED
+    ]
+    undrain = [
+        action(f"Undrain {host}", "undrain", name=host)
+        for slot in (*idle, *unplaced)
+        for host in slot.candidates
+        if cluster.host(host).drain is not None and cluster.host(host).accepts_starts
+    ]
+    return undrain, explain.no_host(cluster, idle[0]) if idle else ""
+
+
+def _needs_start(outcome: Outcome) -> bool:
+    """Return whether a program or replica is down and stays down until an operator starts it."""
+    status = outcome.status
+    is_disabled = outcome.slot.desired.is_disabled
+    return not (status.state in _WAITING or status.reason in _MAY_RUN or is_disabled)
+
+
+def _missing_entry(slot: Slot) -> str:
+    """Return an entry of a program's `requires` that is down and not starting, or ''."""
+    unmet = slot.first_unmet
+    return unmet.entry if unmet is not None and not unmet.is_expected else ""
+
+
+def _fits(cluster: Cluster, slot: Slot) -> bool:
+    return any(obstacle(cluster, slot, host) is None for host in slot.candidates)

@@ -1,0 +1,1 @@
+(function(){function e(e,t){let n=null;for(let{0:r,index:i}of t.matchAll(e))if(n??=[],r&&n.push(i,i+r.length)>=100)break;return n}self.onmessage=({data:t})=>postMessage(t.texts.map(n=>e(t.pattern,n))),postMessage([])})();

@@ -1,0 +1,72 @@
+"""Saves every view in `build/screenshots/`, and checks each with axe.
+
+The files are named STATE-WIDTH-THEME-VIEW.png. The degraded cluster is made from the healthy one.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from xmlrpc.client import Fault
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.live.managed import wait_copies
+from tests.page.browser import SMALL_TARGETS, Tab, profile
+from tests.page.shop import Shop
+
+pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
+
+LINKS = {
+    "overview": "overview",
+    "hosts": "hosts",
+    "applications": "applications",
+    "processes": "processes",
+    "timeline": "timeline",
+    "settings": "settings",
+    "logs": "logs?of=shop:db,tool:crash",
+    "application": "application?name=shop",
+    "process-detail": "processes?show=process:shop:db",
+    "process-statistics": "processes?show=process:shop:db&tab=statistics",
+    "host-detail": "hosts?show=host:beta",
+    "cluster-detail": "overview?show=site",
+    "api": "api",
+    "host-what-if": "hosts?show=host:beta&tab=what+if",
+    "application-processes": "application?name=shop&section=processes",
+}
+
+
+@pytest.fixture(scope="module", params=["healthy", "degraded"])
+def state(request: pytest.FixtureRequest, shop: Shop) -> str:
+    if request.param == "degraded":
+        with suppress(Fault):  # it exits at once
+            shop.supervisords["alpha"].rpc().supervisor.startProcess("tool:crash")
+        shop.cluster.kill_host("beta")
+        wait_copies(shop.cluster, "shop:db", ["gamma"], "alpha", "gamma")
+    return str(request.param)
+
+
+@pytest.mark.parametrize("look", ["light", "dark"])
+@pytest.mark.parametrize(("width_px", "height_px"), [(1440, 900), (390, 844)])
+def test_every_view_is_saved_and_passes_accessibility_checks(
+    browser: Browser, shop: Shop, state: str, width_px: int, height_px: int, look: str
+) -> None:
+    faults = []
+    viewport = {"width": width_px, "height": height_px}
+    with profile(browser, viewport=viewport, color_scheme=look) as context:
+        tab = Tab(context, shop.admin, "overview")
+        expect(tab.header).to_contain_text(state.capitalize())
+
+        def inspect(name: str) -> None:
+            tab.wait_answered()
+            faults.extend(tab.inspect(f"{state}-{width_px}-{look}-{name}"))
+            faults.extend(tab.page.evaluate(SMALL_TARGETS) if width_px == 390 else [])
+
+        for name, link in LINKS.items():
+            tab.go(link)
+            inspect(name)
+        tab.button("Stop").click()
+        inspect("dialog")
+        tab.keys("Escape", "?")
+        inspect("keys")
+    assert not faults, "\n".join(faults)

@@ -1,0 +1,55 @@
+"""Uses the tables of the web UI, and checks the effect of their actions at the supervisords."""
+
+from __future__ import annotations
+
+import pytest
+from playwright.sync_api import BrowserContext, expect
+
+from tests.page.browser import Tab
+from tests.page.shop import Shop
+from tests.page.test_actions import finish
+
+pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
+
+
+def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> None:
+    tab = Tab(context, shop.admin, "processes")
+    expect(tab.row("shop:db")).to_contain_text("1/1")
+    expect(tab.row("shop:db")).to_contain_text("B")
+    tab.button("Memory").click()
+    tab.page.mouse.move(0, 0)
+    expect(tab.grid("Processes").get_by_role("row").nth(1)).to_contain_text("supvisors:supvisors")
+    expect(tab.button("Start process shop:db")).to_be_disabled()
+    for name in ("shop:web_9", "shop:web_10"):
+        tab.main.get_by_label(f"Select {name}").click()
+    assert tab.inspect("tables-1") == []
+    tab.button("Stop selected").click()
+    tab.button("Stop 2 processes").click()
+    expect(tab.dialog).to_contain_text("2 done")
+    assert not shop.pids("shop:web_9", "shop:web_10")
+    tab.button("Close").click()
+    expect(tab.row("shop:web_9")).to_contain_text("0/0")
+    tab.go("processes?show=process:shop:db&tab=copies")
+    tab.button("Move the copy on beta").click()
+    tab.dialog.get_by_label("Target host").select_option("gamma")
+    tab.button("Move shop:db").click()
+    finish(tab, "Move shop:db")
+    assert shop.places("shop:db") == ["gamma"]
+    expect(tab.grid("Copies").get_by_role("row", name="gamma")).to_contain_text("RUNNING")
+    assert tab.inspect("tables-2") == []
+
+
+def test_start_here_and_the_log_level_apply_to_the_serving_host(
+    context: BrowserContext, shop: Shop
+) -> None:
+    tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
+    tab.button("Start here").click()
+    tab.button("Start here tool:idle").click()
+    finish(tab, "Start here tool:idle")
+    assert shop.places("tool:idle") == ["gamma"]
+    tab.go("hosts?show=host:gamma")
+    tab.button("Set log level").click()
+    tab.dialog.get_by_label("Level").select_option("warn")
+    tab.button("Set the log level of gamma").click()
+    finish(tab, "Set the log level of gamma")
+    tab.wait_consistent(shop.conf)
