@@ -65,7 +65,7 @@ def test_supvisors_list_gets_default_names_and_ports(
 ) -> None:
     settings, _ = load(f"supvisors_list = {written}\n")
     found = " ".join(f"<{each.name}>{each.host}:{each.port}" for each in settings.addresses)
-    assert (found, settings.local.name, settings.event_port) == (entries, local, 9003)
+    assert (found, settings.local.name) == (entries, local)
 
 
 def test_the_identifier_selects_the_local_entry_before_the_port() -> None:
@@ -80,12 +80,23 @@ def test_the_address_of_the_inet_server_selects_among_entries_with_its_port() ->
     assert "Set identifier = b" in run("migrate", conf).stderr
 
 
-def test_the_default_event_port_avoids_the_bus_ports() -> None:
-    assert load("supvisors_list = 127.0.0.1\ninternal_port = 9003\n")[0].event_port == 9004
+@pytest.mark.parametrize(
+    ("written", "event_port"),
+    [
+        ("127.0.0.1, far:9003", 9003),
+        ("127.0.0.1\ninternal_port = 9003", 9004),
+        ("127.0.0.1:9002, 127.0.0.1:9003", 65002),
+        ("127.0.0.1:9002, localhost:9003", 65002),
+    ],
+)
+def test_the_default_event_port_follows_the_http_port_unless_this_machine_needs_that_port(
+    written: str, event_port: int
+) -> None:
+    assert load(f"supvisors_list = {written}\n")[0].event_port == event_port
 
 
 def test_event_commands_use_the_default_event_port_of_supvisors_list() -> None:
-    assert configured_event_port(str(classic_conf(THREE))) == 9003
+    assert configured_event_port(str(classic_conf(THREE))) == 65012
 
 
 @pytest.mark.parametrize(

@@ -207,7 +207,11 @@ class Translation:
         if "event_port" not in self.options and http_port is not None:
             bus_port = local.entry.port or 0
             # Classic Supvisors also took the port after internal_port if that followed http_port.
-            is_taken = http_port + 1 - bus_port in BUS_PORT_OFFSETS
+            is_taken = http_port + 1 - bus_port in BUS_PORT_OFFSETS or any(
+                each.http_port == http_port + 1
+                and (each.entry.host == local.entry.host or self._host.has(each.entry.host))
+                for each in instances
+            )
             self.options["event_port"] = str(bus_port + 1 if is_taken else http_port + 1)
 
     def _find_local(self, instances: Sequence[_Instance]) -> _Instance | None:
