@@ -44,7 +44,7 @@ LOG_DELAY = Goal("age of the newest line, ms", 1000)
 LOG_MISSING = Goal("missing lines", 0)
 
 LINES_PER_S = 5000
-#: Writes numbered and dated lines of about 130 bytes; every second one is JSON.
+#: Writes lines of about 130 bytes with a number and a timestamp; every second one is JSON.
 LOG_WRITER = f"""
 import itertools, json, time
 began_s = time.monotonic()

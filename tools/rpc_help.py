@@ -13,7 +13,7 @@ SUMMARIES = {
         "The keys `supvisors`, `addresses`, `applications`, `processes` and `health` hold the\n"
         "statuses. `master` is the name of the master, or empty if there is none. `warnings` is a\n"
         "list of warning messages, and `problems` groups them by cause. `cluster_health` and\n"
-        "`application_health` say Healthy, Progressing, Degraded or Down."
+        "`application_health` are Healthy, Progressing, Degraded or Down."
     ),
     "get_supvisors_state": (
         "Return the state of the cluster, with the same keys as a `supvisors` event."

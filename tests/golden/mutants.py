@@ -976,7 +976,7 @@ MUTANTS = (
     Mutant(
         "reconcile", "drain_cancels_pending_start", "host.drain is None or bool", "True or bool"
     ),
-    Mutant("homes", "colocated_reserves_in_start_order", "_turn(slots[each])", "each"),
+    Mutant("homes", "colocated_reserves_in_start_order", "_start_order(slots[each])", "each"),
     Mutant(
         "homes", "colocated_leaves_room_for_requirement", "(may_add or slot.reserved_on)", "True"
     ),

@@ -230,7 +230,7 @@ class SummaryBody(TypedDict):
 class AvailabilityPeriod(TypedDict):
     """How long an application had each health status between two POSIX times.
 
-    `stopped_ms` is the time in which nothing of it should run, and `unknown_ms` has no data.
+    `stopped_ms` is the time in which it was stopped on purpose; `unknown_ms` is time without data.
     """
 
     start_ms: int

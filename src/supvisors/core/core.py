@@ -451,7 +451,7 @@ class Core:
         return self._report.view()
 
     def brief_view(self) -> ClusterView:
-        """Return the view for the cluster summary, which is cheap while most processes are well.
+        """Return the view for the cluster summary, which is cheap while most processes are healthy.
 
         It may lack `processes`, and the `infos` and start intents of regular processes.
         """
@@ -459,7 +459,7 @@ class Core:
 
     @property
     def revision(self) -> int:
-        """A number that changes with the reconciler's outcomes, which no event need announce."""
+        """A number that changes with the reconciler's outcomes, even if no event is published."""
         return self._orchestrator.views.revision
 
     def statuses(self) -> Statuses:

@@ -46,10 +46,10 @@ class Finding(NamedTuple):
     """One fact that an operator should know about the cluster, a host or a process.
 
     Attributes:
-        warning: its text among the warnings, or '' if it is no warning, such as a finished move.
+        warning: its text among the warnings, or '' if it needs none, as for a finished move.
         subject: "host:NAME", "process:NAMESPEC", "application:NAME", or '' for the cluster.
         title: a short statement, such as "alpha is down".
-        reason: why it is so, without a hint. For a process, a phrase that calls it "it".
+        reason: the cause, without a hint. It refers to a process as "it", not by its name.
         impact: the best health status that the cluster, and a process's application, can have.
         address: for a process, the host concerned, or ''.
         is_down: the process should run, and runs nowhere.

@@ -63,7 +63,7 @@ class Problem(NamedTuple):
     Attributes:
         key: the same for as long as the problem lasts.
         processes: those that are down come first. `more` is the number that were left out.
-        warnings: all the warnings that it stands for. No other problem has them.
+        warnings: the warnings that this problem combines. No other problem has them.
     """
 
     key: str
@@ -169,7 +169,7 @@ def group_problems(view: ClusterView) -> tuple[Problem, ...]:
         return tuple(problems)
     rest = problems[PROBLEMS_MAX - 1 :]
     title = f"{len(rest)} more problems"
-    reason = "They are less serious than those above, or equally so. The warnings list them all."
+    reason = "None is more serious than those above. Run 'supvisors status' to list them all."
     texts = tuple(text for each in rest for text in each.warnings)
     last = Problem("other:more", ProblemCause.OTHER, "", title, reason, warnings=texts)
     return (*problems[: PROBLEMS_MAX - 1], last)

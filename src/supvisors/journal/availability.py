@@ -32,7 +32,7 @@ class Durations(NamedTuple):
     """The time that one application has spent in each status during one period, in ms.
 
     The first four fields are in the order of `HealthLevel`. `stopped_ms` is the time during which
-    the application was STOPPED and Healthy, because nothing of it should run.
+    the application was STOPPED and Healthy, because none of its processes should run.
     """
 
     healthy_ms: _Duration = 0

@@ -31,7 +31,7 @@ class NotifySocket:
 
     Attributes:
         pinged_s: when the last `WATCHDOG=1` was read, or 0.
-        is_ready: `READY=1` was read, possibly before the rules asked for it.
+        is_ready: `READY=1` was read, possibly before the check was in the rules.
     """
 
     def __init__(

@@ -40,7 +40,7 @@ DIFFERENCES: Final = (
     "'disable' does not stop a process.",
     "RESTART_PROCESS also applies to a crash.",
     "Starts require a quorum.",
-    "The loading limit of 100 applies per address, not per node.",
+    "The loading limit of 100 applies to each supervisord, not to each machine.",
     "Equally long pattern matches are resolved alphabetically.",
 )
 

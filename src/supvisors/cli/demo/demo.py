@@ -28,7 +28,7 @@ from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
 from supvisors.cli.demo.servers import PROGRAM, find_server
 from supvisors.cli.demo.shop import NARRATION_FILE, add_token, configure_shop
-from supvisors.cli.demo.tour import DEMO_USER, STEP_TIMEOUT_S, DemoTour
+from supvisors.cli.demo.tour import BROWSER_WAIT_PAUSES, DEMO_USER, STEP_TIMEOUT_S, DemoTour
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
@@ -144,8 +144,9 @@ async def _tour_in_web_ui(
         console.print(
             f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
             "Look at 'Problems' first: office:printer cannot start. Click a process name to\n"
-            "see where it runs, why, and its output. Each step is described there and below.\n"
-            "Before the first step, it waits a while for you to open the web UI.\n"
+            "see where it runs, why, and its output. The demo describes each of its steps, both\n"
+            f"here and in the web UI. It waits up to {BROWSER_WAIT_PAUSES * pause_s:g} s for you "
+            "to open the link.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
             "Ctrl-C ends the demo.\n",
             soft_wrap=True,

@@ -165,7 +165,7 @@ class DemoTour:
         await asyncio.to_thread(other.supervisor.startProcess, "shop:web_1")
         await self.wait_until(lambda now: now["supvisors"]["statename"] == "CONCILIATION")
         self._describe(
-            f"a second copy of shop:web_1 was started manually on {other.name}", "look at Conflicts"
+            f"a second copy of shop:web_1 was started manually on {other.name}", "look at Problems"
         )
         await asyncio.sleep(2 * self._pause_s)
         await self._client.conciliate(strategy="INFANTICIDE")

@@ -134,10 +134,8 @@ def _usage_cells(usage: tuple[float, int] | None) -> Line:
     if usage is None:
         return _UNKNOWN, _UNKNOWN
     cpu_percent, memory_bytes = usage
-    return (f"{cpu_percent:.1f}"[:4].rstrip(".").rjust(4), ""), (
-        f"{size_text(memory_bytes):>6}",
-        "",
-    )
+    cpu = f"{cpu_percent:.1f}"[:4].rstrip(".")
+    return (f"{cpu:>4}", ""), (f"{size_text(memory_bytes):>6}", "")
 
 
 def _usage_rank(usage: tuple[float, int] | None, title: str) -> Rank:

@@ -1,7 +1,7 @@
 """The CPU and memory use of hosts and processes, for the tables of `top`.
 
-Drawing a figure is what requests it. A host is therefore polled only while one of its figures is on
-the screen, or while a table is sorted by such figures.
+A figure is requested when it is drawn. A host is therefore polled only while one of its figures is
+on the screen, or while a table is sorted by such figures.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _Query = tuple[str, str]
 
 
 class _Reading(NamedTuple):
-    asked_s: float
+    requested_s: float
     value: Any
 
 
@@ -71,9 +71,9 @@ class UsageReader:
             changed_s: when the process last changed, by `now_s`. Figures that were requested before
                 may belong to an earlier run.
         """
-        asked_s, by_name = self._reading((_PROCESSES, host), is_shown=is_shown)
+        requested_s, by_name = self._reading((_PROCESSES, host), is_shown=is_shown)
         found: ProcessStatistics | None = (by_name or {}).get(name)
-        return found if asked_s >= changed_s else None
+        return found if requested_s >= changed_s else None
 
     def close(self) -> None:
         for poller in self._pollers:
@@ -82,14 +82,14 @@ class UsageReader:
     def _reading(self, query: _Query, *, is_shown: bool) -> _Reading:
         self._needed_s[is_shown][query] = at_s = now_s()
         reading = self._readings.get(query, _NEVER)
-        return _NEVER if is_shown and reading.asked_s < at_s - SHOWN_AGE_MAX_S else reading
+        return _NEVER if is_shown and reading.requested_s < at_s - SHOWN_AGE_MAX_S else reading
 
     def _next_query(self) -> _Query | None:
         """Return the query that has been due the longest, preferring figures on the screen."""
         at_s = now_s()
         for is_shown, period_s in ((True, SHOWN_PERIOD_S), (False, SORTED_PERIOD_S)):
             waiting = [
-                (self._readings.get(query, _NEVER).asked_s, query)
+                (self._readings.get(query, _NEVER).requested_s, query)
                 for query, needed_s in self._needed_s[is_shown].copy().items()
                 if needed_s > at_s - DEMAND_S and query not in self._pending
             ]
@@ -102,13 +102,13 @@ class UsageReader:
             if (query := self._next_query()) is None:
                 return PAUSE_S
             self._pending.add(query)
-        asked_s = now_s()
+        requested_s = now_s()
         try:
             value = self._call_rpc(*query)
         except CommandError:
             value = None  # `supvisors stats` shows the reason
         if value is not None and query[0] == _PROCESSES:
             value = {each["namespec"]: each for each in value}
-        self._readings[query] = _Reading(asked_s, value)
+        self._readings[query] = _Reading(requested_s, value)
         self._pending.discard(query)
         return PAUSE_S

@@ -117,7 +117,7 @@ class TableView(ScreenView):
         return (self._order in tables.LARGEST_FIRST) != self._is_reversed
 
     def _sorted(self, rows: list[Any]) -> list[Any]:
-        """Equal rows stay in the order of their names, and those without a value come last."""
+        """Sort the rows. Equal rows stay ordered by name, and those without a value come last."""
         if not self._order:
             return rows[::-1] if self._is_reversed else rows
         ranks: dict[Any, Any] = {row: self._table.rank(row, self._order) for row in rows}

@@ -340,8 +340,8 @@ class OwnName:
     def is_unverifiable(self) -> bool:
         """Whether this agent has no record of its name's owner, and a live director has fenced it.
 
-        That director responds to no claim. The agent may be a clone of the fenced host, so it must
-        not lead a cluster of its own, where it would start the original's programs again.
+        That director ignores its claims. The agent may be a clone of the fenced host, so it must
+        not become master of a second cluster, where it would start the original's programs again.
         """
         return (
             self.machine is not None

@@ -297,7 +297,7 @@ class WaitingRequests:
         return f"{text}. Hint: {hint}" if has_hint else text
 
     def _is_surplus_replica(self, wait: _Wait, outcome: Outcome) -> bool:
-        """Return whether a restart has rightly ended a copy on a host that the rule excludes."""
+        """Return whether a restart has stopped a copy on a host that the rule excludes."""
         slot = outcome.slot
         is_absent = outcome.status.state is State.ABSENT and slot.replica != ""
         cluster = self._slots.cluster(may_act=False)

@@ -174,7 +174,7 @@ class ProcessDiagnosis:
                 ProblemCause.APPLICATION_SPLIT,
                 f"application:{name}",
                 f"{name} is split over {where}",
-                f"its distribution keeps it together. A restart brings it to {places[0]}",
+                f"its distribution allows only one host. A restart moves it to {places[0]}",
                 actions=(action(f"Restart {name}", "restart_application", name=name),),
             )
 
@@ -186,7 +186,7 @@ class ProcessDiagnosis:
         held: Intent | None,
         failing: ApplicationStatus | None,
     ) -> Finding | None:
-        """Return the finding for a process that runs nowhere, or None if that is as it should be.
+        """Return the finding for a process that runs nowhere, or None if that is intended.
 
         Args:
             failing: the status of its application, if that runs and has a failure.
@@ -247,7 +247,7 @@ class ProcessDiagnosis:
         down: Finding | None,
         down_hosts: Collection[str],
     ) -> Iterator[Finding]:
-        """Yield what became of each copy of a process that was lost with a host.
+        """Yield a finding for each copy of a process that was lost with a host.
 
         Args:
             down: the finding for the process if it runs nowhere. It is yielded exactly once.
@@ -267,7 +267,7 @@ class ProcessDiagnosis:
                 continue
             found = _about(process, ProblemCause.PROCESS_FAILED, "is down", "", "", host)
             if not is_single:
-                why = "each host runs its own copy" if process.managed else "it has no rules"
+                why = "each host runs its own copy" if process.managed else "it is not managed"
                 yield found._replace(reason=f"it is not moved, because {why}", lost_with=host)
                 continue
             assert outcome is not None, "a managed program without an outcome is not wanted"

@@ -45,7 +45,7 @@ _ORDERED: Final = APPLICATION_STARTS | {
 }
 #: Only a master can act on these, or determine that no host fits.
 _NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
-#: The cached outcome of such a slot may name a program that no longer holds it up.
+#: The cached outcome of such a slot may name a program that it no longer waits for.
 _HELD_BY_OTHERS: Final = (State.BLOCKED, State.WAITING)
 _NO_MASTER: Final = (
     "it was not started, because this host has no master or lacks the master's latest assignments",
@@ -82,7 +82,7 @@ class Views:
         self.diagnosis = ProcessDiagnosis(shared, self)
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, Outcome] = {}
-        #: The slots that are neither ready nor at rest because nothing has requested their start.
+        #: The slots that are not ready, except those whose start was never requested.
         self._irregular: set[Key] = set()
         self.is_current = False
         self.revision = 0

@@ -452,8 +452,8 @@ def reserve(
     planned = _with_hosts(cluster, changed)
     may_add = _may_reserve_more(application, slots)
     result = list(outcomes)
-    # A program must not take the room of one that it waits for, so those come first.
-    for index in sorted(range(len(slots)), key=lambda each: _turn(slots[each])):
+    # A program must not take the capacity of one that it waits for, so those come first.
+    for index in sorted(range(len(slots)), key=lambda each: _start_order(slots[each])):
         outcome = outcomes[index]
         slot = outcome.slot
         name = ""
@@ -468,7 +468,7 @@ def reserve(
     return home, result
 
 
-def _turn(slot: Slot) -> tuple[bool, int, int]:
+def _start_order(slot: Slot) -> tuple[bool, int, int]:
     """Return a sort key for the order of starts. Programs without a start sequence come last."""
     return slot.rule.start_sequence <= 0, slot.rule.start_sequence, slot.requires_depth
 
@@ -476,8 +476,8 @@ def _turn(slot: Slot) -> tuple[bool, int, int]:
 def _may_reserve_more(application: Application, slots: Sequence[Slot]) -> bool:
     """Return whether programs that have no reservation may get one now.
 
-    A reservation can take the room of a required program of another application. It is then given
-    up, because its program is blocked, and must not return before that program has started.
+    A reservation can take the capacity that a required program of another application needs. It is
+    then released, and must not be made again before that program has started.
     """
     if any(
         slot.run is not None and slot.run.phase is Phase.PENDING and slot.run != before.run

@@ -30,7 +30,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         The keys `supvisors`, `addresses`, `applications`, `processes` and `health` hold the
         statuses. `master` is the name of the master, or empty if there is none. `warnings` is a
         list of warning messages, and `problems` groups them by cause. `cluster_health` and
-        `application_health` say Healthy, Progressing, Degraded or Down.
+        `application_health` are Healthy, Progressing, Degraded or Down.
 
         @return struct result  The statuses.
         """

@@ -49,7 +49,7 @@ class StatisticsHistory:
             if self._feed.summary.address:
                 self._request((self._feed.summary.address, ""))
             self._expire()
-            # The hosts take turns, which spreads the queries over the periods.
+            # Each period samples a different subset of the hosts, which spreads the queries.
             due = self._background_hosts()[number % BACKGROUND_PERIODS :: BACKGROUND_PERIODS]
             queries = {(address, bool(name)) for address, name in self._requested}
             queries.update(itertools.product(due, (False, True)))
