@@ -126,6 +126,12 @@ def test_exit_of_a_command_kills_the_other_process_groups_of_its_session() -> No
     wait_for(lambda: not alive(int(output)), "the forked process is killed")
 
 
+def test_exit_is_detected_without_a_pidfd(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
+    failure, output = run_command("seq 50000; exit 3", os.geteuid())
+    assert (failure, len(output), output.split()[-1]) == ("exit code 3", 200, "50000")
+
+
 @pytest.mark.needs("root")
 def test_command_runs_as_the_user_of_the_program_without_our_environment() -> None:
     user = pwd.getpwnam("nobody")

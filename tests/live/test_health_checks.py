@@ -72,6 +72,7 @@ command = bash -c 'set -m; sleep 1000 & echo $! >> %(here)s/hostile.pids; exit 1
 [supvisors_check:broken]
 command = %(here)s/hog.py
 """
+DEVICE_LOG: Final = "stdout_logfile = /dev/null\nstdout_logfile_maxbytes = 0"
 LIVENESS: Final = '<liveness exec="switch" period="1" failures="1"/>'
 
 
@@ -169,6 +170,8 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
             'echo " ready"; seq 999; exec sleep 1000\'\ndirectory = %(here)s\n'
             "stdout_logfile = %(here)s/log.out\nstdout_logfile_maxbytes = 1KB",
         ),
+        "device": ('<readiness log="up"/>', f"{SLEEP}\n{DEVICE_LOG}"),
+        "unlogged": ('<readiness log="up"/>', f"{SLEEP}\nstdout_logfile = NONE"),
         "notify": ('<readiness notify="true"/><liveness watchdog="3"/>', notifier),
         "trigger": ('<liveness watchdog="3600"/>', f"{SLEEP}\nuser = {_other_user()}"),
         "memory": (
@@ -222,6 +225,17 @@ def test_log_check_finds_rotated_output_but_not_that_of_an_earlier_process(shop:
     shop.wait("log", "READY")
     wait_for(shop.file("log.out.1").exists, "the log is rotated")
     shop.stop("log")
+
+
+def test_log_check_names_the_cause_and_the_fix_if_stdout_is_unreadable(shop: Shop) -> None:
+    shop.start("device", "unlogged")
+    hint = "Hint: set stdout_logfile to a regular file"
+    shop.wait("device", "WAITING", f"stdout cannot be read: /dev/null: not a regular file. {hint}")
+    assert "not found" not in shop.health("device")[-1]["reason"]
+    shop.wait("unlogged", "WAITING", f"stdout cannot be read: no log file. {hint}")
+    wait_for(lambda: "shop:device is not checked" in shop.warnings(), every_s=0.1)
+    assert "shop:unlogged" not in shop.warnings()  # its text may be meant for stderr
+    shop.stop("device", "unlogged")
 
 
 def test_reread_supplies_a_missing_command_and_the_late_process_becomes_ready(shop: Shop) -> None:
@@ -338,6 +352,7 @@ def test_failures_count_only_while_requires_is_met(shop: Shop) -> None:
     shop.start("db")
     shop.wait_restarted("dependent", pid, "liveness exec switch failed: exit code 1")
     shop.stop("dependent", "db")
+    assert shop.health("db") == []  # it has no checks
 
 
 @long

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import resource
 import signal
 import sys
 from contextlib import suppress
@@ -10,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.agent.checks.monitor import ATTEMPTS_MAX
 from tests.live.cluster import pause
-from tests.live.harness import alive, wait_for, wait_program
+from tests.live.harness import alive, command_line, wait_for, wait_program
 from tests.live.test_health_checks import LIVENESS, SLEEP, STUBBORN, Shop, frozen, running_shop
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
@@ -87,23 +89,66 @@ def test_process_that_recovered_while_the_agent_was_down_is_not_restarted(tmp_pa
         assert shop.pid("web") == pid
 
 
-def test_hanging_check_of_many_processes_does_not_delay_another_program(tmp_path: Path) -> None:
-    many = f"{SLEEP}\nnumprocs = 16\nprocess_name = %(process_num)d"
-    programs = {
-        "many": ('<readiness exec="hang" timeout="3600"/>', many),
-        "db": ('<readiness exec="switch" within="10"/>', SLEEP),
-    }
+def test_hanging_checks_of_many_programs_do_not_delay_another_program(tmp_path: Path) -> None:
+    # All programs have the same rule, and the same command hangs for all but `db`.
+    names = [f"p{number}" for number in range(20)]
+    many = f"{SLEEP}\nnumprocs = 12\nprocess_name = many%(process_num)d"
+    check = '<readiness exec="hang" timeout="3600" within="3600"/>'
+    programs = {"many": (check, many), "db": ("", SLEEP)} | dict.fromkeys(names, ("", SLEEP))
     with running_shop(tmp_path, programs) as shop:
-        edit(tmp_path / "rules.xml", 'name="many"', 'pattern="[0-9]"')
+        rule = f'<application name="shop"><program pattern="">{check}</program></application>'
+        (tmp_path / "rules.xml").write_text(f"<root>{rule}</root>")
+        edit(shop.host.conf, "'echo $$", "'[ $SUPVISORS_PROCESS = shop:db ] && exit || echo $$")
+        shop.host.rpc().supervisor.reloadConfig()
         shop.host.rpc().supvisors.reload_rules()
-        shop.start(*map(str, range(16)))
-        shop.wait("15", "WAITING")
+        shop.file("hostile.pids").touch()
+
+        def commands() -> list[int]:
+            return list(map(int, shop.file("hostile.pids").read_text().split()))
+
+        shop.start(*names, *(f"many{number}" for number in range(12)))
+        wait_for(lambda: len(commands()) >= len(names) + ATTEMPTS_MAX, shop.hosts.logs)
         shop.start("db")
-        wait_for(lambda: {"READY", "LATE"} & {*shop.states("db")}, shop.hosts.logs)
-        assert "LATE" not in shop.states("db")
+        shop.wait("db", "READY")
+        assert len(commands()) == len(names) + ATTEMPTS_MAX
         shop.host.stop()
-        commands = map(int, shop.file("hostile.pids").read_text().split())
-        assert not any(map(alive, commands))
+        assert not any(map(alive, commands()))
+
+
+def test_checks_leave_the_last_descriptors_to_the_agent(tmp_path: Path) -> None:
+    with running_shop(tmp_path, {"web": (LIVENESS, SLEEP)}) as shop:
+        shop.start("web")
+        shop.wait_tries("web", 1)
+        agent = shop.host.agent_pid()
+        pid = shop.pid("web")
+        limits = resource.prlimit(agent, resource.RLIMIT_NOFILE)
+        numbers = set(map(int, os.listdir(f"/proc/{agent}/fd")))
+        lowest_free = min(set(range(len(numbers) + 1)) - numbers)
+        resource.prlimit(agent, resource.RLIMIT_NOFILE, (lowest_free + 1, limits[1]))
+        wait_for(lambda: "close to its limit on open files" in shop.warnings(), every_s=0.1)
+        resource.prlimit(agent, resource.RLIMIT_NOFILE, limits)
+        shop.wait_tries("web", 1)
+        assert (shop.pid("web"), shop.host.agent_pid()) == (pid, agent)
+
+
+def test_log_check_of_an_adopted_process_reports_the_lost_output(tmp_path: Path) -> None:
+    with running_shop(tmp_path, {"web": ('<readiness log="up"/>', SLEEP)}) as shop:
+        shop.start("web")
+        shop.wait("web", "WAITING", "the text was not found")
+        shop.host.kill()
+        shop.host.start()
+        wait_for(lambda: "was lost when its supervisord died" in shop.warnings(), every_s=0.1)
+
+
+def test_health_restart_keeps_the_arguments_and_ignores_autorestart(tmp_path: Path) -> None:
+    with running_shop(tmp_path, {"web": (LIVENESS, f"{SLEEP}\nautorestart = false")}) as shop:
+        shop.host.rpc().supvisors.start_process("CONFIG", "shop:web", "7", True)
+        pid = shop.pid("web")
+        shop.file("web.sick").touch()
+        shop.wait_restarted("web", pid, "liveness exec")
+        shop.file("web.sick").unlink()
+        wait_for(lambda: command_line(shop.pid("web"))[1:] == ["1000", "7"], every_s=0.1)
+        assert "liveness exec switch failed" in str(shop.host.rpc().supvisors.why("shop:web"))
 
 
 def test_update_of_the_group_cancels_a_health_restart(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.plugin.command_line import without_command_line
-from supvisors.plugin.config_hook import check_command, process_num_of
+from supvisors.plugin.config_hook import check_command, process_num_of, section_of
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
@@ -192,11 +192,13 @@ class SupervisorActions:
         facts = {
             "pid": hooks.process.pid,
             "uid": os.geteuid() if config.uid is None else config.uid,
+            "section": section_of(config),
             "process_num": process_num_of(config),
             "spawned_s": hooks.spawned_mono_ns / 1e9,
             "logs": hooks.log_starts,
             "commands": {name: check_command(sections, name) for name in commands},
             "notify": "lost" if hooks.is_adopted else "none",
+            "is_adopted": hooks.is_adopted,
         }
         if (notify := hooks.notify) is not None:
             notify.handle_read_event()  # a message may have waited while supervisord was blocked

@@ -517,7 +517,9 @@ class ConfigFactory:
         return self._created[-1]
 
     def number(self, parser: Any, section: str) -> None:
-        """Store `process_num` in each configuration, and the index if `process_name` uses it."""
+        """Store the section and `process_num`, and the index if `process_name` uses the number."""
+        for config in self._created:
+            config.supvisors_section = section
         with contextlib.suppress(ValueError):  # Supervisor reports an invalid value
             first = int(parser.saneget(section, "numprocs_start", "0"))
             for number, config in enumerate(self._created, first):
@@ -535,6 +537,11 @@ def index_of(config: Any) -> int | None:
 def process_num_of(config: Any) -> int:
     """Return the value of `%(process_num)d` for a process."""
     return getattr(config, "supvisors_process_num", 0)
+
+
+def section_of(config: Any) -> str:
+    """Return the name of the section that defines a process, such as `program:web`."""
+    return getattr(config, "supvisors_section", "")
 
 
 def _escape(value: str) -> str:

@@ -84,6 +84,20 @@ def near_limits() -> list[str]:
     ]
 
 
+def has_spare_files() -> bool:
+    """Return whether the next descriptor is within the fraction `FULL` of the limit.
+
+    The kernel always assigns the lowest free number, so this needs no count of the open files.
+    """
+    try:
+        number = os.open("/", os.O_PATH)
+    except OSError:
+        return False
+    os.close(number)
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return limit == resource.RLIM_INFINITY or number < FULL * limit
+
+
 def open_count() -> int:
     """Return how many descriptors this process has."""
     with contextlib.suppress(OSError):

@@ -2,6 +2,10 @@
 
 The plugin holds the process's health. A monitor compares each result with the health in the last
 report, and sends only a difference. It therefore needs no saved state after an agent restart.
+
+Programs share no limit on concurrent attempts, because hanging checks could use up any such limit.
+The load is still bounded: a process has one attempt at a time for each check, a program has
+`ATTEMPTS_MAX`, and no attempt takes the descriptors that the agent needs for its other work.
 """
 
 from __future__ import annotations
@@ -31,12 +35,12 @@ from supvisors.agent.tap_link import TapError
 from supvisors.model import Check, CheckKind, ProcessRule
 from supvisors.runs import CheckOutcome, HealthState, Run
 from supvisors.shared.run_tracker import ERROR_LENGTH_MAX
+from supvisors.system.file_limit import has_spare_files
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
-ATTEMPTS_MAX: Final = 16
-#: The limit for all processes with the same check, which tend to hang at the same time.
-ATTEMPTS_PER_CHECK_MAX: Final = 8
+#: The limit on concurrent attempts of one check, for all processes of a program together.
+ATTEMPTS_MAX: Final = 8
 MEMORY_PERIOD_S: Final = 5
 MEMORY_FAILURES: Final = 2
 WATCHDOG_GRACE_S: Final = 0.5
@@ -46,6 +50,13 @@ LOG_PIECE_BYTES: Final = 64 * 1024
 _MB: Final = 1024 * 1024
 _SOCKET_LOST: Final = (
     "the notify socket of the process is lost or could not be created. Hint: restart the process"
+)
+_OUTPUT_LOST: Final = (
+    "the output of the process was lost when its supervisord died. Hint: restart the process"
+)
+_NO_SPARE_FILES: Final = (
+    "the agent is close to its limit on open files. Hint: raise minfds in [supervisord], and "
+    "restart supervisord"
 )
 _NOT_IN_PROC: Final = (
     "the process is not visible in /proc. Hint: let the agent's user bypass the option hidepid"
@@ -62,11 +73,13 @@ class ExecutionFacts(msgspec.Struct):
 
     pid: int
     uid: int
+    section: str
     process_num: int
     spawned_s: float
     logs: dict[str, tuple[int, int]]
     commands: dict[str, tuple[list[str], str]]
     notify: Literal["none", "open", "lost"]
+    is_adopted: bool
     watchdog_s: int = 0
     pinged_s: float = 0.0
     is_ready: bool = False
@@ -82,16 +95,18 @@ class Host:
 
     Attributes:
         name: the value of `%(host)s`.
+        slots: by group, section of the program and element of the rules.
+        spawning: lets one command start per iteration of the event loop, which each start blocks.
     """
 
     name: str
     supervisord: Supervisord
     has_unmet_requires: Callable[[str], bool]
     log: Log
-    slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(ATTEMPTS_MAX))
-    slots_by_check: defaultdict[Check, asyncio.Semaphore] = field(
-        default_factory=lambda: defaultdict(lambda: asyncio.Semaphore(ATTEMPTS_PER_CHECK_MAX))
+    slots: defaultdict[tuple[str, str, str], asyncio.Semaphore] = field(
+        default_factory=lambda: defaultdict(lambda: asyncio.Semaphore(ATTEMPTS_MAX))
     )
+    spawning: asyncio.Lock = field(default_factory=asyncio.Lock)
     pauses: PauseDetector = field(default_factory=lambda: PauseDetector(now_s()))
     memory: MemorySampler = field(default_factory=MemorySampler)
 
@@ -195,11 +210,14 @@ class Monitor:
         assert check is not None
         while True:
             began_s = now_s()
-            failure = await self._attempt("readiness", check)
-            if failure == "":
+            try:
+                failure = await self._attempt("readiness", check)
+            except AttemptError as error:
+                failure = str(error)
+            if not failure:
                 await self._report(CheckOutcome.PASSED)
                 return
-            self._readiness_failure = failure or "the check cannot run"
+            self._readiness_failure = failure
             self._readiness_tried_s = began_s
             await self._report_not_ready(check)
             await asyncio.sleep(check.period_s)
@@ -237,8 +255,9 @@ class Monitor:
         await asyncio.sleep(first_delay_s(self._namespec, check.period_s))
         while True:
             began_s = now_s()
-            failure = await self._attempt("liveness", check)
-            if failure is None:
+            try:
+                failure = await self._attempt("liveness", check)
+            except AttemptError:
                 self._counts.skip("liveness")
             else:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
@@ -331,23 +350,28 @@ class Monitor:
 
     # --- single attempts -------------------------------------------------------------------
 
-    async def _attempt(self, element: str, check: Check) -> str | None:
-        """Return why an attempt failed, '' if it succeeded, or None if it could not be made."""
+    async def _attempt(self, element: str, check: Check) -> str:
+        """Return why an attempt failed, or '' if it succeeded.
+
+        Raises:
+            AttemptError: the attempt could not be made, which is also recorded as a warning.
+        """
         if check.kind in (CheckKind.EXEC, CheckKind.NOTIFY):
             await self._refresh_facts()
         output = bytearray()
+        group = self._namespec.partition(":")[0]
         try:
-            async with (
-                self._host.slots_by_check[check],
-                self._host.slots,
-                asyncio.timeout(check.timeout_s),
-            ):
-                failure = await self._probe(check, output)
+            async with self._host.slots[group, self._facts.section, element]:
+                if check.kind is CheckKind.EXEC:
+                    async with self._host.spawning:
+                        await asyncio.sleep(0)
+                async with asyncio.timeout(check.timeout_s):
+                    failure = await self._probe(check, output)
         except TimeoutError:
             failure = f"timed out after {check.timeout_s} s"
         except AttemptError as error:
             self._set_warning(element, str(error))
-            return None
+            raise
         self._set_warning(element, "")
         if check.kind is CheckKind.EXEC and failure != self._command_results.get(element):
             self._command_results[element] = failure
@@ -362,6 +386,8 @@ class Monitor:
 
     async def _probe(self, check: Check, output: bytearray) -> str:
         facts = self._facts
+        if check.kind in (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC) and not has_spare_files():
+            raise AttemptError(_NO_SPARE_FILES)
         match check.kind:
             case CheckKind.TCP:
                 return await probe_tcp(self._target(check))
@@ -397,17 +423,24 @@ class Monitor:
         )
 
     async def _search_logs(self, text: str) -> str:
-        """Search the output that was written since the last attempt."""
+        """Search the output that was written since the last attempt.
+
+        Raises:
+            AttemptError: the text was not found, and the main log cannot be read. That is the log
+                of stdout, or that of stderr if stdout has none.
+        """
+        if self._facts.is_adopted:
+            raise AttemptError(_OUTPUT_LOST)
         pending = list(self._log_positions)
-        is_readable = False
+        problems = {} if "stdout" in pending else {"stdout": _log_problem("stdout", "no log file")}
         while pending:
             channel = pending.pop(0)
             offset, file_id, before = self._log_positions[channel]
             argument = f"{channel} {LOG_PIECE_BYTES} {offset} {file_id}"
             done = await self._request("tail", argument=argument)
             if done.fault:
+                problems[channel] = _log_problem(channel, done.text.removeprefix(f"{done.fault}: "))
                 continue
-            is_readable = True
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
             searched = piece if has_gap else before + piece
             if text in searched:
@@ -415,12 +448,11 @@ class Monitor:
             self._log_positions[channel] = offset, file_id, searched[-len(text) :]
             if has_more:
                 pending.append(channel)
-        if not is_readable:
-            raise AttemptError(
-                "the process has no readable log file. Hint: set stdout_logfile to a regular "
-                "file, and restart the process"
-            )
-        return "the text was not found"
+        problem = problems.get("stdout") or problems.get("stderr")
+        main_channel = min(self._log_positions, key=("stdout", "stderr").index, default="stdout")
+        if main_channel in problems:
+            raise AttemptError(problem)
+        return f"the text was not found, but {problem}" if problem else "the text was not found"
 
     def _target(self, check: Check) -> str:
         if check.kind not in (CheckKind.TCP, CheckKind.HTTP):
@@ -428,9 +460,12 @@ class Monitor:
         return check.target % {"process_num": self._facts.process_num, "host": self._host.name}
 
     def _reason(self, element: str, check: Check, result: str) -> str:
-        """Return a text for `health_reason`. A long target is shortened to keep the result."""
+        """Return a text for `health_reason`. A long one loses part of its target, or its hint."""
         subject = f"{element} {check.kind} {self._target(check)}".rstrip()
-        return f"{subject[: ERROR_LENGTH_MAX // 2]} {result}"[:ERROR_LENGTH_MAX]
+        if len(subject) + len(result) >= ERROR_LENGTH_MAX:
+            subject = subject[: ERROR_LENGTH_MAX // 2]
+            result = result.partition(". Hint:")[0]
+        return f"{subject} {result}"[:ERROR_LENGTH_MAX]
 
     def _set_warning(self, element: str, problem: str) -> None:
         """Record why the attempts of an element cannot be made, or with '' that they can."""
@@ -440,3 +475,9 @@ class Monitor:
         elif warning != self.warnings.get(element):
             self.warnings[element] = warning
             self._host.log.write("warn", "a health check cannot run", [("why", warning)])
+
+
+def _log_problem(channel: str, cause: str) -> str:
+    """Return why the output of a channel cannot be searched, with a hint."""
+    hint = f". Hint: set {channel}_logfile to a regular file, and run 'supervisorctl update'"
+    return f"{channel} cannot be read: {cause}{'' if 'Hint:' in cause else hint}"

@@ -25,9 +25,8 @@ from urllib.parse import urlsplit
 
 #: How much of the end of a command's output is kept.
 OUTPUT_BYTES: Final = 200
-#: A command is polled at the first interval while it writes, and otherwise ever less often.
-_POLL_MIN_S: Final = 0.002
-_POLL_MAX_S: Final = 0.04
+#: The pause after each read of a command's output, and between polls for its exit.
+_POLL_S: Final = 0.04
 _PIPE_BYTES: Final = 64 * 1024
 _KILL_PASSES_MAX: Final = 10
 #: How many files in /proc are read before other work of the event loop gets a turn.
@@ -205,10 +204,12 @@ async def probe_command(
         why = _describe(error) if isinstance(error, OSError) else "invalid command or user"
         raise AttemptError(f"cannot execute the command ({why})") from error
     assert child.stdout is not None
+    reader = _OutputReader(child.stdout.fileno(), output)
     try:
-        ended = await _wait_for_exit(child.pid, child.stdout.fileno(), output)
+        ended = await _wait_for_exit(child.pid)
     finally:
         _kill_session(child.pid)
+        reader.close()
         child.stdout.close()
         _reap(child)
     if ended.si_code != os.CLD_EXITED:
@@ -225,23 +226,56 @@ def _credentials(uid: int) -> dict[str, Any]:
     return {"user": uid, "group": user.pw_gid, "extra_groups": groups}
 
 
-async def _wait_for_exit(pid: int, pipe: int, output: bytearray) -> os.waitid_result:
-    """Wait for a child's exit. It is not reaped, so the ID of its session cannot be reused.
+class _OutputReader:
+    """Keeps the end of a command's output. It pauses after each read to slow down a flood."""
 
-    Polling limits the rate at which output is read, so a flood slows down only the command.
-    """
-    os.set_blocking(pipe, False)
-    delay_s = _POLL_MIN_S
-    while True:
-        await asyncio.sleep(delay_s)
-        ended = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-        data = b""
-        with contextlib.suppress(BlockingIOError):
-            data = os.read(pipe, _PIPE_BYTES)
-        output[:] = (output + data[-OUTPUT_BYTES:])[-OUTPUT_BYTES:]
-        if ended is not None:
-            return ended
-        delay_s = _POLL_MIN_S if data else min(1.5 * delay_s, _POLL_MAX_S)
+    def __init__(self, pipe: int, output: bytearray) -> None:
+        os.set_blocking(pipe, False)
+        self._pipe = pipe
+        self._output = output
+        self._loop = asyncio.get_running_loop()
+        self._pause: asyncio.TimerHandle | None = None
+        self._resume()
+
+    def close(self) -> None:
+        """Read what is left in the pipe, and stop watching it."""
+        self._loop.remove_reader(self._pipe)
+        if self._pause is not None:
+            self._pause.cancel()
+        self._read()
+
+    def _resume(self) -> None:
+        self._loop.add_reader(self._pipe, self._read_and_pause)
+
+    def _read_and_pause(self) -> None:
+        self._loop.remove_reader(self._pipe)
+        if self._read():
+            self._pause = self._loop.call_later(_POLL_S, self._resume)
+
+    def _read(self) -> bool:
+        """Read once; return False at the end of the output."""
+        try:
+            data = os.read(self._pipe, _PIPE_BYTES)
+        except BlockingIOError:
+            return True
+        self._output[:] = (self._output + data[-OUTPUT_BYTES:])[-OUTPUT_BYTES:]
+        return bool(data)
+
+
+async def _wait_for_exit(pid: int) -> os.waitid_result:
+    """Wait for a child's exit. It is not reaped, so the ID of its session cannot be reused."""
+    # Some kernels and Python builds have no pidfd. Only then does a hanging command cost CPU time.
+    with contextlib.suppress(AttributeError, OSError), contextlib.ExitStack() as stack:
+        pidfd = os.pidfd_open(pid)
+        stack.callback(os.close, pidfd)
+        loop = asyncio.get_running_loop()
+        has_exited = asyncio.Event()
+        loop.add_reader(pidfd, has_exited.set)
+        stack.callback(loop.remove_reader, pidfd)
+        await has_exited.wait()
+    while (ended := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)) is None:
+        await asyncio.sleep(_POLL_S)
+    return ended
 
 
 def _kill_session(session: int) -> None:
@@ -272,7 +306,7 @@ def _groups_of(session: int) -> set[int]:
 
 def _reap(child: subprocess.Popen[bytes]) -> None:
     if child.poll() is None:
-        asyncio.get_running_loop().call_later(_POLL_MAX_S, _reap, child)
+        asyncio.get_running_loop().call_later(_POLL_S, _reap, child)
 
 
 def _pids() -> list[int]:
