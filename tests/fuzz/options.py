@@ -1,4 +1,4 @@
-"""Fuzzes the `[supvisors]` section, as read by Supervisor's parser and the plugin.
+"""Fuzzes `[supvisors]` and `[supvisors_check:NAME]`, as read by Supervisor's parser and the plugin.
 
 The result must be settings, or single-line configuration errors that each name the option.
 """
@@ -15,7 +15,14 @@ from supervisor.options import UnhosedConfigParser
 from supvisors.config import OPTIONS, ConfigError, HostFacts, parse_settings
 from supvisors.config.classic import ClassicContext
 from supvisors.config.locate import CLASSIC_NAMES, locate
-from supvisors.plugin.config_hook import PLUGIN_SECTION, SECTION, collect
+from supvisors.plugin.config_hook import (
+    CHECK_PREFIX,
+    PLUGIN_SECTION,
+    SECTION,
+    check_command,
+    collect,
+    collect_checks,
+)
 from tests.fuzz.target import FuzzTarget, mutate
 
 VALUES: Final = (
@@ -45,6 +52,7 @@ class Options(FuzzTarget):
         for section in (SECTION, PLUGIN_SECTION):
             names = rng.sample(self._names, rng.randint(0, 3))
             text += f"[{section}]\n" + "".join(f"{n} = {rng.choice(VALUES)}\n" for n in names)
+        text += f"[{CHECK_PREFIX}ping]\ncommand = {rng.choice(VALUES)}\n"
         if rng.random() < 0.5:
             data = text.encode()
             text = mutate(data, [data], rng, [v.encode() for v in VALUES]).decode(errors="replace")
@@ -54,6 +62,9 @@ class Options(FuzzTarget):
             parser.read_string(text)
         except (configparser.Error, ValueError):  # supervisord refuses such a file
             return "no configuration"
+        checks = collect_checks(parser, "a.conf", "/etc", {"ENV_HOME": "/x"})
+        argv, reason = check_command(checks, "ping")
+        assert bool(argv) != bool(reason)
         collected = collect(parser, "a.conf", "/etc", {"ENV_HOME": "/x"})
         try:
             parse_settings(

@@ -24,6 +24,7 @@ WORDS: Final = (
     b"<programs>|</programs>|<pattern name='w'>|</pattern>|<identifiers>x, alpha:1</identifiers>|@|"
     b"<distributed>0</distributed>|<requires>:web, shop</requires>|<readiness tcp='1'/>|<after/>|"
     b"%(host)s|%(process_num)02d|%|[::1]|:|(|)|not |any(|'|\\|GB|<instances>each</instances>|"
+    b"<starting_strategy>LOCAL</starting_strategy>|_NODE|SHUTDOWN|RESTART|https| |<reference/>|"
     b"99999999999999999999|" + b"<program>" * 500
 ).split(b"|")
 #: The syntax that the example does not use, in the current and in the classic spelling.
@@ -31,6 +32,8 @@ OTHER_SEEDS: Final = (
     rb"""<root><alias name="a">beta, b</alias><alias name="b">@gpu</alias>
 <model name="m"><liveness watchdog="9"/><memory_limit>2GB</memory_limit></model>
 <application pattern="^shop_\d+$"><distribution>SINGLE_NODE</distribution>
+<starting_strategy>LESS_LOADED_NODE</starting_strategy>
+<running_failure_strategy>SHUTDOWN</running_failure_strategy>
 <addresses>#, a</addresses><requires>store</requires>
 <operational_status>'db' and not (any('w.*') or all("x"))</operational_status>
 <program name="db"><readiness tcp="%(host)s:54%(process_num)02d" within="9"/>
@@ -43,7 +46,9 @@ OTHER_SEEDS: Final = (
 <application name="old"><distributed>false</distributed><identifiers>a</identifiers>
 <start_sequence>1</start_sequence><programs><!-- c --><program name="db">
 <identifiers>@, a</identifiers><reference>m</reference></program></programs>
-<pattern name="w"><start_sequence>2</start_sequence></pattern></application></root>""",
+<pattern name="w"><start_sequence>2</start_sequence><reference>m 2</reference></pattern>
+</application><alias name="a b">a</alias><model name="m 2"><identifiers>a b</identifiers>
+<reference>none</reference></model></root>""",
 )
 
 

@@ -107,6 +107,34 @@ def test_unknown_name_in_addresses_stays_an_error_next_to_identifiers() -> None:
     assert "console is not a host" in error
 
 
+LENIENT = """<root><alias name="front desk">beta</alias><alias name="all">front desk, alpha</alias>
+<model name="big one"><identifiers>all</identifiers></model>
+<application name="shop"><programs><program name="db"><reference>big one</reference></program>
+<program name="web"><reference/></program>
+<program name="mail"><reference>big</reference></program></programs></application></root>"""
+
+
+def test_classic_file_can_have_spaces_in_names_and_references_to_no_model() -> None:
+    rules = book(LENIENT)
+    addresses = [rules.process("shop", name).addresses for name in ("db", "web", "mail")]
+    assert addresses == [("beta", "alpha"), ("*",), ("*",)]
+    empty, unknown = warnings(LENIENT)
+    assert f"{FILE}:4: application shop, program web, reference" in empty
+    assert "'big'" in unknown
+    assert "big_one" in unknown
+    assert parse_rules(rules.text, FILE, None)[0].digest == rules.digest
+    current = LENIENT.replace("identifiers", "addresses").replace("<programs>", "")
+    assert len(errors_of(current.replace("</programs>", ""))) == 6
+
+
+def test_migrate_removes_an_unknown_reference_only_if_it_knows_all_files() -> None:
+    settings = parse({"address_list": "alpha, beta"})[0]
+    migrated = migrate_rules(LENIENT.encode(), FILE, settings, is_lowest_first=False)
+    assert book(migrated.text.decode()).digest == book(LENIENT).digest
+    alone = migrate_rules(LENIENT.encode(), FILE, None, is_lowest_first=False)
+    assert b"<reference>big</reference>" in alone.text
+
+
 def test_host_and_port_name_an_entry_of_supvisors_list() -> None:
     aliases = (("10.0.0.1:9001", ("alpha",)), ("node2", ("beta",)))
     settings = replace(parse({})[0], host_aliases=aliases)

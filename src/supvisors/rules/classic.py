@@ -91,6 +91,54 @@ def _indentation(text: str | None) -> str:
     return "\n" + (last_line if last_line.isspace() else "")
 
 
+# --- Models and aliases --------------------------------------------------------------------
+
+
+def is_classic(root: Node) -> bool:
+    """Return whether a file has an element that only classic Supvisors has."""
+    return any(True for _ in root.iter("programs", "pattern", "identifiers", "distributed"))
+
+
+def replace_spaces_in_names(root: Node, roots: Mapping[str, Node]) -> bool:
+    """Write the names of models and aliases with underscores; return whether any had a space.
+
+    Args:
+        root: the file to change.
+        roots: all files of its set.
+    """
+    aliases = {node.get("name", "").replace(" ", "_") for _, node in _find(roots, "alias")}
+    has_changed = False
+    for node in root.iter("model", "alias"):
+        if " " in node.get("name", ""):
+            node.set("name", node.get("name").replace(" ", "_"))
+            has_changed = True
+    for node in root.iter("reference", "alias", "addresses", "identifiers"):
+        before = [text_of(node)] if node.tag == "reference" else entries_of(node)
+        after = [entry.replace(" ", "_") for entry in before]
+        # In any other entry of a list, a space means that a comma is missing.
+        if after != before and (node.tag == "reference" or {*after} - {*before} <= aliases):
+            set_text(node, ", ".join(after))
+            has_changed = True
+    return has_changed
+
+
+def remove_unknown_references(
+    file: str, roots: Mapping[str, Node], diagnostics: Diagnostics
+) -> bool:
+    """Remove the references of a file that name no model of its set; return if there were any."""
+    models = [node.get("name", "").replace(" ", "_") for _, node in _find(roots, "model")]
+    nodes = roots[file].xpath("(model | application/program)/reference[not(* or @*)]")
+    unknown = [node for node in nodes if text_of(node) not in models]
+    for node in unknown:
+        name = text_of(node)
+        problem = "this names no <model> element, so it is ignored, as in classic Supvisors"
+        hint = name_hint(name, models, "models") if name and models else "Remove it"
+        diagnostics.add_warning(line_of(node, file), path_of(node), problem, hint, name)
+        set_text(node, "")
+        _unwrap(node)
+    return bool(unknown)
+
+
 # --- Host names ----------------------------------------------------------------------------
 
 
@@ -117,7 +165,7 @@ def rewrite_hosts(
     if addresses is None:
         addresses = [entry.name for entry in settings.addresses] if settings is not None else []
     aliases = {node.get("name"): entries_of(node) for _, node in _find(roots, "alias")}
-    is_classic = any(_find(roots, "identifiers"))
+    has_identifiers = any(_find(roots, "identifiers"))
     written = [entry for _, node in _find(roots, "addresses") for entry in entries_of(node)]
     # The reader must reject an unknown name that `<addresses>` uses, even through an alias.
     strict = set(expand(written, aliases))
@@ -129,7 +177,7 @@ def rewrite_hosts(
             continue  # the reader reports the list as it is written
         after: list[str] = []
         for entry in before:
-            may_be_label = node.tag == "identifiers" or (is_classic and entry not in strict)
+            may_be_label = node.tag == "identifiers" or (has_identifiers and entry not in strict)
             if not is_name(entry) or entry in addresses or entry in aliases:
                 after.append(entry)
             elif entry.lower() in host_aliases:

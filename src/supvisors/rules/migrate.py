@@ -48,6 +48,7 @@ def migrate_rules(
     """
     root = document.parse_root(data, file)
     diagnostics = Diagnostics(file)
+    is_classic = classic.is_classic(root)
     is_old = is_lowest_first or classic.stops_lowest_first(root)
     for row in (ElementRow("distributed", DISTRIBUTED), ElementRow("stop_sequence", SEQUENCE)):
         for node in root.iter(row.name):
@@ -63,7 +64,12 @@ def migrate_rules(
     addresses = settings.rule_names if settings is not None else None
     has_unchecked_hosts = settings is None and root.find(".//identifiers") is not None
     roots = {name: document.parse_root(other, name) for name, other in others.items()}
-    classic.rewrite_hosts(roots | {file: root}, addresses, settings, diagnostics)
+    roots[file] = root
+    for each in roots.values():
+        classic.replace_spaces_in_names(each, roots)
+    if is_classic and settings is not None:  # otherwise the model may be in a file not given here
+        classic.remove_unknown_references(file, roots, diagnostics)
+    classic.rewrite_hosts(roots, addresses, settings, diagnostics)
     classic.rename_elements(root)
     is_reversed = is_old and root.find(".//stop_sequence") is not None
     if is_reversed:

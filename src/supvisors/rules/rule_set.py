@@ -43,12 +43,16 @@ def combine(
         ConfigError: some files are not XML with a `<root>` element.
     """
     roots = _parse_roots(files)
+    has_changed = False
     for file, root in roots.items():
-        classic.reject_old_stop_sequence(root, file, diagnostics)
-        classic.rewrite_programs(root, file, diagnostics)
+        if classic.is_classic(root):
+            classic.reject_old_stop_sequence(root, file, diagnostics)
+            classic.rewrite_programs(root, file, diagnostics)
+            has_changed |= classic.replace_spaces_in_names(root, roots)
+            has_changed |= classic.remove_unknown_references(file, roots, diagnostics)
     for tag in ("model", "alias"):
         _separate_names(roots, tag, diagnostics)
-    has_changed = classic.rewrite_hosts(roots, addresses, settings, diagnostics)
+    has_changed |= classic.rewrite_hosts(roots, addresses, settings, diagnostics)
     elements = [document.element_of(root, file) for file, root in roots.items()]
     first, *others = roots.values()
     for other in others:
