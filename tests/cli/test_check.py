@@ -465,6 +465,13 @@ def test_json_output_summarises_a_valid_file(tmp_path: Path, free_port: int) -> 
     }
 
 
+def test_json_summary_lists_the_managed_groups_of_this_host(tmp_path: Path, free_port: int) -> None:
+    rules = '<root><application pattern="^w"/><application name="absent"/></root>'
+    options = f"event_port = {free_port}\nrules_file = {write(tmp_path, rules, 'rules.xml')}\n"
+    conf = write(tmp_path, f"{BASE}{PROGRAMS}[supvisors]\n{options}")
+    assert json.loads(run("check", conf, "--json").stdout)["summary"]["managed"] == ["web"]
+
+
 def test_json_output_has_no_summary_for_an_invalid_file(tmp_path: Path) -> None:
     result = json.loads(run("check", write(tmp_path, OURS), "--json").stdout)
     assert (result["ok"], result["summary"]) == (False, None)

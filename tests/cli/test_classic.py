@@ -104,6 +104,7 @@ def test_event_commands_use_the_default_event_port_of_supvisors_list() -> None:
     [
         (f"{THREE}core_identifiers = a, 127.0.0.1:9003, b,", "core", ("a", "c", "b")),
         (f"{THREE}[supvisors]\nforce_synchro_if = a", "core", ("a",)),
+        ("stereotypes = @SERVER, gpu", "labels", ("SERVER", "gpu")),
         ("inactivity_ticks = 3", "inactivity_ticks", 15),
         ("inactivity_ticks = 3\ntick_period = 2", "inactivity_ticks", 8),
         ("[supvisors]\ninactivity_ticks = 3", "inactivity_ticks", 3),

@@ -104,3 +104,11 @@ def test_cluster_shutdown_requires_yes_without_a_terminal(tmp_path: Path) -> Non
         assert ("shutdown",) not in stub.asked
         assert run("site", "shutdown", "--yes", "-c", conf).returncode == 0
     assert ("shutdown",) in stub.asked
+
+
+@pytest.mark.slow
+def test_stop_all_requires_yes_without_a_terminal(tmp_path: Path) -> None:
+    stub = Stub(get_all_addresses_info=ADDRESSES)
+    with serving(stub, tmp_path) as conf:
+        check_one_line(run("stop", "--all", "-c", conf), 2, "pass --yes")
+    assert "stop_all_applications" not in str(stub.asked)

@@ -58,6 +58,11 @@ def test_all_hosts_with_the_same_configuration_have_equal_digests() -> None:
     assert digests(settings("a")) == digests(settings("b")) == digests(settings("c"))
 
 
+def test_core_must_be_the_same_on_all_hosts_but_labels_can_differ() -> None:
+    assert digests(settings(core="a")) != digests(settings(core="b"))
+    assert digests(settings(labels="gpu")) == digests(settings())
+
+
 def test_internal_port_is_the_default_for_entries_without_a_port() -> None:
     """The default is the same on every host, whichever port that host uses."""
     assert settings("b").internal_port == 7011

@@ -1,0 +1,37 @@
+"""The sd_notify socket of one process."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.notify_socket import NotifySocket
+
+
+def test_reads_at_most_16_datagrams_per_loop_iteration(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)  # the path of a socket must be short
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+        pings = count(1)
+
+        def send_next() -> float:
+            """Keep the socket readable, and return the number of datagrams that were read."""
+            if (number := next(pings)) < 100:
+                sender.send(b"WATCHDOG=1")
+            return number
+
+        with closing(NotifySocket(Guard(), 1, send_next, lambda: None, lambda: None)) as notify:
+            notify.open(".", None, {})
+            sender.connect(next(tmp_path.iterdir()).name)
+            sender.send(b"WATCHDOG=1")
+            for total in (16, 32):
+                notify.writable()
+                notify.handle_read_event()
+                notify.handle_read_event()
+                assert notify.pinged_s == total
