@@ -11,6 +11,19 @@ from tests.page.test_actions import finish
 
 pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
 
+#: Records each moment at which the head of the detail panel and the table of copies disagree.
+RECORD_CONTRADICTIONS = """(panel) => {
+    window.contradictions = [];
+    new MutationObserver(() => {
+        const head = panel.querySelector(".head").textContent;
+        const host = /RUNNING.*?, on (beta|gamma)/.exec(head)?.[1] ?? "";
+        const running = [...panel.querySelectorAll("[role=row]")]
+            .filter((row) => row.textContent.includes("RUNNING"))
+            .map((row) => row.firstChild.textContent);
+        if (running.join() !== host) contradictions.push(`${head} / ${running}`);
+    }).observe(panel, { subtree: true, childList: true, characterData: true });
+}"""
+
 
 def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> None:
     tab = Tab(context, shop.admin, "processes")
@@ -32,10 +45,12 @@ def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> No
     tab.go("processes?show=process:shop:db&tab=copies")
     tab.button("Move the copy on beta").click()
     tab.dialog.get_by_label("Target host").select_option("gamma")
+    tab.detail.evaluate(RECORD_CONTRADICTIONS)
     tab.button("Move shop:db").click()
     finish(tab, "Move shop:db")
     assert shop.places("shop:db") == ["gamma"]
     expect(tab.grid("Copies").get_by_role("row", name="gamma")).to_contain_text("RUNNING")
+    assert tab.page.evaluate("contradictions") == []
     assert tab.inspect("tables-2") == []
 
 
