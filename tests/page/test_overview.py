@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, ViewportSize, expect
+from playwright.sync_api import Browser, BrowserContext, ViewportSize, expect
 
 from tests.live.harness import wait_for
 from tests.live.managed import copies, managed, wait_copies
@@ -172,6 +172,22 @@ def test_first_screen_explains_a_lost_host_and_buttons_repair_it(
         expect(shown.get_by_role("link").first).to_be_focused()
         tab.keys("ArrowDown", "Enter")
         expect(tab.page).to_have_url(re.compile("show=process:ntp:ntp"))
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.needs("chromium", "npm")
+def test_console_of_a_star_explains_a_lost_host_and_buttons_repair_it(
+    context: BrowserContext, tmp_path: Path
+) -> None:
+    """gamma, which serves the web UI, is a member, so the problems come from the director alpha."""
+    options = "cluster = star\ndirectors = alpha\nconsoles = gamma"
+    with managed(tmp_path, RULES, options, PROGRAMS) as cluster:
+        shop = Shop(cluster)
+        tab = Tab(context, shop.admin)
+        operator = Operator(tab.page.evaluate, tab.page.mouse.click, tab.page.keyboard.type)
+        lose_a_host(operator, shop)
+        read_the_first_screen(operator)
+        repair_with_buttons(operator, shop)
 
 
 @pytest.mark.long("live-long")

@@ -155,7 +155,7 @@ function NoProblems() {
         Unknown until the connection is live again
       </>
     );
-  // A member of a large cluster sees that processes have failed, but cannot diagnose them.
+  // A member cannot diagnose processes, so it has no problems until its director has sent them.
   return cluster_health === "Degraded" || cluster_health === "Down" ? (
     <>
       <CircleHelp />
