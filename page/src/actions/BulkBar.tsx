@@ -12,7 +12,7 @@ import type { Action } from "./catalogue";
 import { type Result, resultOf } from "./commands";
 import { CommandIcon, isDestructive } from "./look";
 
-/** The server allows 16 requests at a time, which streams and queries share. */
+/** The server allows 40 requests at a time, which streams and queries share. */
 const COMMANDS_MAX = 4;
 const LISTED_MAX = 200;
 const WAITING: Result = ["rest", "waiting", ""];
