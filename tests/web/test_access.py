@@ -101,7 +101,7 @@ def test_sign_in_links_are_issued_only_on_the_unix_socket(fresh: Host) -> None:
     fresh.supervisord.start(ready=False)
     with (
         ServerProxy(f"http://a:b@127.0.0.1:{port}") as inet,
-        pytest.raises(Fault, match="unix_http"),
+        pytest.raises(Fault, match=r"unix_http.*Hint: .*serverurl"),
     ):
         inet.supvisors.open_session("admin")
 

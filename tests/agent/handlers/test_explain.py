@@ -284,8 +284,9 @@ def test_why_rejects_a_process_that_was_just_removed() -> None:
         perform(context_for(VIEW, why=None), "why", ["web:web_1"])
 
 
-def test_unknown_application_is_rejected_with_the_known_names() -> None:
+@pytest.mark.parametrize("command", ["get_application_rules", "why_application"])
+def test_unknown_application_is_rejected_with_the_known_names(command: str) -> None:
     with pytest.raises(
-        CommandRejectedError, match="no application is named 'wep'; known: cron, web"
+        CommandRejectedError, match=r"no application is named 'wep'; known: cron, web$"
     ):
-        perform(CONTEXT, "get_application_rules", ["wep"])
+        perform(CONTEXT, command, ["wep"])

@@ -84,6 +84,17 @@ def test_explanation_of_a_lost_program_names_its_failure_strategy(
     )
 
 
+@pytest.mark.parametrize(("hosts", "can_move"), [(("beta",), False), (("beta", "gamma"), True)])
+def test_hint_for_a_lost_program_offers_a_start_only_if_another_host_is_allowed(
+    hosts: tuple[str, ...], can_move: bool
+) -> None:
+    status = Status(State.FAILED, Reason.HOST_LOST, "beta")
+    outcome = Outcome(slot(ProcessRule(), *hosts), status, status)
+    hint = explain.hint(Cluster({"beta": Host(), "gamma": UP}), outcome)
+    assert "bring beta back" in hint
+    assert ("supvisors start" in hint) == can_move
+
+
 def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
     hosts = {
         "a": UP,

@@ -51,7 +51,7 @@ def why_application(context: CommandContext, name: str) -> object:
     found = context.why_application(name)
     if not found:
         raise lookup.unknown(
-            "application", name, (p.application_name for p in context.view.processes)
+            "application", name, {p.application_name for p in context.view.processes}
         )
     return [_member(context, namespec, status) for namespec, status in found.items()]
 

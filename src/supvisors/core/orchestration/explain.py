@@ -353,6 +353,8 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
         text = _PLACES
     if text == _RECOVER and status.subject not in cluster.hosts:
         text = _START  # the host was removed from the cluster
+    if text == _RECOVER and not set(slot.candidates) - {status.subject}:
+        text = "bring {subject} back, because no other host can run it"
     if text == _START and slot.desired.is_disabled:
         text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
     if slot.replica:

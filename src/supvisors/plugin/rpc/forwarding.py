@@ -188,7 +188,11 @@ class ForwardingNamespace:
             is_privileged=required_role != "watch"
         )
         if not problem and unix_only and not self._access.is_unix:
-            problem = "this method is available only through [unix_http_server]"
+            problem = (
+                "this method is available only through [unix_http_server]. Hint: add that section "
+                "and set serverurl in [supervisorctl] to its socket, or sign in with a token from "
+                "'supvisors tokens'"
+            )
         if problem:
             raise fault(Faults.FAILED, f"{method} is refused: {problem}")
         return self._calls.forward(method, params, wait=bool(wait), role=self._access.role)
