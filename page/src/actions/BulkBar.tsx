@@ -30,7 +30,7 @@ interface Run {
   isCancelled: boolean;
 }
 
-/** The last bulk action of each table. It goes on when the user opens another view. */
+/** The last bulk action of each table. It continues when the user opens another view. */
 const runs = new Map<string, Run>();
 const progress = signal(0);
 

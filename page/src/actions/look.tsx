@@ -50,7 +50,7 @@ export function CommandIcon({ command }: { command: string }) {
   return Icon ? <Icon /> : null;
 }
 
-/** Returns whether a command leaves something stopped or cut off, or interrupts the whole cluster. */
+/** Returns whether a command leaves a program stopped or a host fenced, or interrupts the cluster. */
 export const isDestructive = (command: string) =>
   command.startsWith("stop_") ||
   ["disable", "drain", "fence", "conciliate", "keep_copy", "restart", "shutdown"].includes(command);

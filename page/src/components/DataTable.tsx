@@ -129,7 +129,7 @@ function RowActions({ spec, name, isCursor, ask }: RowActionsProps) {
 
 const classOf = ({ id, isNumber }: Column) => `col-${id}${isNumber ? " number" : ""}`;
 
-/** Says how many hosts have yet to be measured, because until then the order is incomplete. */
+/** Shows how many hosts have yet to be measured, because until then the order is incomplete. */
 function SweepNote({ meter }: { meter: Meter<unknown> }) {
   const reachable = hosts.names.value.filter(isReachable);
   const measured = reachable.filter((host) => meter.last(host)).length;

@@ -3,7 +3,7 @@ import { signal } from "@preact/signals";
 import type { FunctionComponent } from "preact";
 
 /**
- * Returns a component that stands in for the one that `load` imports.
+ * Returns a placeholder for the component that `load` imports.
  *
  * Call it at module level: `const Logs = onDemand(async () => (await import("./Logs")).Logs)`.
  */

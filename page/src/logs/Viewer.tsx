@@ -92,7 +92,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
     render();
   }, [streams, channel, namespecs.join(" ")]);
 
-  // The buffer keeps filling while the display stands still.
+  // The buffer keeps filling while the display is paused.
   const isHeld = isPaused || isAway || isSelecting;
   if (!isHeld)
     shown.current = {

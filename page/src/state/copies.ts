@@ -35,7 +35,7 @@ export function copiesOf(name: string): Copies {
   return { running: Math.min(running ?? present, present), wanted: expected };
 }
 
-/** Returns the sum over an application. A process without a wanted number is wanted as it is. */
+/** Returns the sum over an application. If no number is expected, the current one is used. */
 export function copiesIn(application: string): Copies {
   const total: Copies = { running: 0 };
   let unruled = 0;

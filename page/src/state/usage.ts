@@ -1,4 +1,4 @@
-// CPU and memory of hosts and processes. Hosts are asked only while a table needs their figures.
+// CPU and memory of hosts and processes. Hosts are polled only while a table needs their figures.
 import { effect, signal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import { ApiError } from "../api/session";
@@ -8,7 +8,7 @@ import { hosts, isJoined, processes } from "./cluster";
 import { isReachable } from "./copies";
 import { repeat } from "./query";
 
-/** How often the hosts of the visible rows are asked, and all others while a table is sorted. */
+/** How often the hosts of the visible rows are polled, and all others while a table is sorted. */
 const VISIBLE_PERIOD_MS = 5000;
 const SWEEP_PERIOD_MS = 30_000;
 /** An older figure is not shown. It still sorts its row, as a sweep can take minutes. */
@@ -55,7 +55,7 @@ export class Meter<Value> {
     return reading && serverNowMs() - reading.askedMs < SHOWN_AGE_MAX_MS ? reading : undefined;
   }
 
-  /** Asks those hosts that are due, the longest waiting first, as far as the limit allows. */
+  /** Polls those hosts that are due, the longest waiting first, as far as the limit allows. */
   refresh(names: Iterable<string>, periodMs: number): void {
     const askedMs = (host: string) => this.readings.get(host)?.askedMs ?? 0;
     const dueMs = serverNowMs() - periodMs;
@@ -95,7 +95,7 @@ export const processMeter = new Meter(async (name) => {
 /**
  * Keeps a meter up to date while the calling component is shown.
  *
- * `visible` returns the hosts of each visible row. With `sweeps`, all other hosts are asked too.
+ * `visible` returns the hosts of each visible row. With `sweeps`, all other hosts are polled too.
  */
 export function useMeter(meter: Meter<unknown>, visible: () => string[][], sweeps: boolean): void {
   const latest = useRef(visible);

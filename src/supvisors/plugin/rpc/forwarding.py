@@ -191,7 +191,7 @@ class ForwardingNamespace:
             problem = (
                 "this method is available only through [unix_http_server]. Hint: add that section "
                 "and set serverurl in [supervisorctl] to its socket, or sign in with a token from "
-                "'supvisors tokens'"
+                "'supvisors tokens add'"
             )
         if problem:
             raise fault(Faults.FAILED, f"{method} is refused: {problem}")
