@@ -154,6 +154,17 @@ def test_warns_when_a_peer_has_different_options_or_another_address_list() -> No
     assert "beta and this host differ in their cluster-wide options" in warnings(it)
 
 
+@pytest.mark.parametrize(("digest", "is_order"), [("hosts.reversed", True), ("more.order", False)])
+def test_warning_explains_the_effect_of_an_address_list_in_another_order(
+    digest: str, is_order: bool
+) -> None:
+    it = stage("beta", digests=Digests("hosts.order"))
+    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, digests=Digests(digest))
+    it.seconds(1)
+    assert "differ in their address_list" in warnings(it)
+    assert ("only in its order" in warnings(it)) == is_order
+
+
 def test_warns_when_a_peer_uses_different_rules() -> None:
     """For example, the peer came back with an older file or missed a reload of the rules."""
     it = stage("beta", digests=Digests(rules="1d"))

@@ -339,12 +339,11 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
             f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}. Hint: "
             "upgrade the host with the older version, then restart its supervisord"
         )
-    for field, what in (
-        ("addresses", "address_list"),
-        ("settings", "cluster-wide options"),
+    for field, what, which in (
+        ("addresses", "address_list", _differing_order(theirs, ours)),
+        ("settings", "cluster-wide options", _differing_options(name, theirs, ours)),
     ):
         if getattr(theirs, field) != getattr(ours, field):
-            which = _differing_options(name, theirs, ours) if field == "settings" else ""
             yield (
                 f"{name} and this host differ in their {what}{which}. Hint: make the [supvisors] "
                 "section the same on both hosts"
@@ -355,6 +354,16 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
             f"there, {ours.rules or 'none'} here). Hint: run 'supvisors rules apply FILE' to "
             "install the same rules on all hosts"
         )
+
+
+def _differing_order(theirs: Digests, ours: Digests) -> str:
+    """Return a text with the consequence if two address lists have the same entries, or else ''.
+
+    The part of a digest before the dot does not depend on the order.
+    """
+    if theirs.addresses.partition(".")[0] != ours.addresses.partition(".")[0]:
+        return ""
+    return " (only in its order, so the host that a rule selects depends on which host is master)"
 
 
 def _differing_options(name: str, theirs: Digests, ours: Digests) -> str:
