@@ -247,8 +247,6 @@ class Causes:
                 boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
                 is_free = may_move or slot.ready_s(run) > run.end_s
                 yield cause if is_free else self._cause(Kind.REPLACEMENT, boot_s, run)
-                if not is_free and self._was_shut_down_unreported(run):
-                    yield replace(cause, exemption=Exemption.UNREPORTED_START)
             elif run.ending is Ending.FENCED:
                 # A program that may not move starts again only when the fault is over.
                 faults = self._cluster.history.faults
@@ -260,13 +258,6 @@ class Causes:
             yield from self._unrecorded_ends(run)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
-
-    def _was_shut_down_unreported(self, run: Run) -> bool:
-        """Return whether a run's whole life passed while its host had no agent to report it."""
-        return run.ending is Ending.SHUT_DOWN and any(
-            fault.start_s <= run.start_s and run.end_s <= fault.end_s
-            for fault in self._cluster.timeline.faults(FaultKind.AGENT_DOWN, run.host)
-        )
 
     def _unrecorded_ends(self, run: Run) -> Iterator[Cause]:
         """Yield a cause if a run ended without a supervisord, and no master had to record that."""

@@ -168,8 +168,6 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
     since_s = min(cause.at_s for cause in found)
     if not is_blocking(slot) or _may_be_stopped(slot, found, since_s, at_s):
         return False
-    if _was_removed(cluster, slot, at_s):
-        return False
     is_restart = all(
         cause.restarts
         or (
@@ -186,19 +184,6 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
         if run.start_s >= since_s or (is_enough and not is_restart):
             return False
     return True
-
-
-def _was_removed(cluster: Cluster, slot: Slot, at_s: float) -> bool:
-    """Return whether a program has run, and none of its allowed hosts has it or is away with it."""
-    return (
-        slot.last_ended(at_s) is not None
-        and not any(cluster.timeline.has_fault(host, at_s, at_s) for host in slot.hosts)
-        and not any(
-            each.program == slot.program and each.start_s <= at_s < each.end_s
-            for each in cluster.history.installations
-            if each.host in slot.hosts
-        )
-    )
 
 
 def _check_ordered_failover(

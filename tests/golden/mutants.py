@@ -528,11 +528,21 @@ MUTANTS = (
         "if Obstacle.LATE in obstacles and",
         "if False and",
     ),
+    Mutant("status", "update_removes_last_group", "if is_removed and", "if False and"),
     Mutant(
-        "status",
-        "update_removes_last_group",
-        "if not slot.candidates and cluster",
-        "if False and cluster",
+        "status", "init_job_removed_from_its_host", " and not slot.is_only_on_excluded_hosts", ""
+    ),
+    Mutant(
+        "observe",
+        "manual_start_then_shutdown_without_master",
+        "return is_gone and",
+        "return False and",
+    ),
+    Mutant(
+        "observe",
+        "manual_start_then_loss_without_master",
+        "return _update(cluster, slot, record)",
+        "return record",
     ),
     Mutant("status", "replica_lost", "if slot.replica and (not", "if False and (not"),
     Mutant(

@@ -204,7 +204,8 @@ def test_warns_when_a_program_is_removed_from_its_only_allowed_host() -> None:
     it.update("beta", ["db"])
     it.run_for(5)  # the update could still add it again
     (warning,) = warnings(it, WEB)
-    assert "the program was removed from beta. Hint: " in warning
+    assert "is FATAL" in warning
+    assert "beta does not have the program" in warning
 
 
 def test_warning_names_the_lost_host_and_not_the_replicas_that_were_stopped() -> None:

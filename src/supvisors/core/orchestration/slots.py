@@ -174,6 +174,7 @@ class Slots:
             stop_wait_s,
             _start_times_ms(process) if process is not None and process.in_conflict else {},
             selected_host=self._selected.get(namespec, ""),
+            is_only_on_excluded_hosts=process is not None and not (candidates or replica),
         )
 
     def _longest_stop_s(self, process: Process, names: Sequence[str], default_s: int) -> int:

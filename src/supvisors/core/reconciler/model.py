@@ -134,6 +134,8 @@ class Slot:
             It is empty if the application fits nowhere, and None if there is no restriction.
         reserved_on: the host whose loading includes this program while it waits to start, or ''.
         selected_host: the host that `#` or `@` selects, even if it lacks the program, or ''.
+        is_only_on_excluded_hosts: a single-instance program has no candidate, but is not removed
+            from the cluster, because a host that its rule does not allow has it.
     """
 
     namespec: str
@@ -151,6 +153,7 @@ class Slot:
     home: tuple[str, ...] | None = None
     reserved_on: str = ""
     selected_host: str = ""
+    is_only_on_excluded_hosts: bool = False
 
     @property
     def key(self) -> Key:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.placement import unreported_start
 from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import FAILED_HEALTH, ConciliationStrategy
 from supvisors.runs import ACTIVE_PHASES, Origin, Phase, Run
@@ -196,7 +197,8 @@ def _unassigned_runs(
     for name, report in slot.reports.items():
         host = cluster.host(name)
         run = report.run
-        if run is None or host.state is not HostState.REPORTING:
+        is_current = host.state is HostState.REPORTING
+        if run is None or not (is_current or _is_last_report_of_start(cluster, slot, name, run)):
             continue
         on_host = [record for record in known if record.address == name]
         if any(r.incarnation == run.incarnation and r.run_id >= run.run_id for r in on_host):
@@ -210,6 +212,16 @@ def _unassigned_runs(
         if is_newer or min(run.generation, slot.desired.generation) > known[0].generation:
             found.append(_new_record(cluster, application, slot, name, run))
     return found
+
+
+def _is_last_report_of_start(cluster: Cluster, slot: Slot, host: str, run: Run) -> bool:
+    """Return whether a host that is gone has reported a manual start that no master has recorded.
+
+    The desired state has that start, so without its run the program would start once more.
+    """
+    is_gone = cluster.host(host).state in (HostState.LOST, HostState.SHUT_DOWN)
+    is_same_start = run.generation == slot.desired.start.timestamp
+    return is_gone and is_same_start and unreported_start(slot) == host
 
 
 def _new_record(
@@ -228,7 +240,8 @@ def _new_record(
         is_new = application.is_managed or slot.assignment is not None
         generation = (generation or slot.desired.generation) if is_new else 0
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
-    return _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
+    record = _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
+    return _update(cluster, slot, record)
 
 
 def with_self_fence(slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:

@@ -355,7 +355,8 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str)
     if Obstacle.LATE in obstacles and not attempt.is_given_up:
         return Status(State.WAITING, Reason.HOST_UNREACHABLE, obstacles[Obstacle.LATE])
     host = slot.replica or (slot.run.address if slot.run is not None else "")
-    if not slot.candidates and cluster.host(host).state is HostState.REPORTING:
+    is_removed = not slot.candidates and not slot.is_only_on_excluded_hosts
+    if is_removed and cluster.host(host).state is HostState.REPORTING:
         return Status(State.ABSENT, Reason.PROGRAM_REMOVED, host)
     if slot.replica and (not obstacles or Obstacle.UNAVAILABLE in obstacles):
         return Status(State.ABSENT, Reason.HOST_UNREACHABLE, host)
