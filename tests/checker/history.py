@@ -137,8 +137,6 @@ class Command:
         starting: the starting strategy that a start or restart names, if any.
         had_master: the agent that accepted it showed a master. Without one, the stop of an
             application does not follow the stop sequence (docs/applications.md).
-        unknown_targets: the applications that `stop --all` may miss, because only a pattern
-            matches them and no host had reported them (docs/command-line.md).
     """
 
     action: Action
@@ -151,7 +149,6 @@ class Command:
     strategy: ConciliationStrategy | None = None
     starting: StartingStrategy | None = None
     had_master: bool = True
-    unknown_targets: frozenset[str] = frozenset()
     result: Result = Result.PENDING
     answered_s: float = NEVER
 

@@ -386,9 +386,9 @@ class Cluster:
         is_included = slot.rule.start_sequence > 0 or command.action not in APPLICATION_ACTIONS
         match command.action:
             case Action.STOP | Action.STOP_APPLICATION:
-                is_unknown = slot.application in command.unknown_targets
-                may_miss = is_unknown or self._is_fenced(slot, write)
-                slot.stopped.sets.append(write.uncertain() if may_miss else write)
+                slot.stopped.sets.append(
+                    write.uncertain() if self._is_fenced(slot, write) else write
+                )
             case Action.START | Action.START_APPLICATION if is_included:
                 slot.stopped.clears.append(write)
             case Action.RESTART | Action.RESTART_APPLICATION if is_included:

@@ -299,11 +299,6 @@ class Operators:
         if call.command is not None:
             if call.command.action is Action.STOP_APPLICATION:
                 call.command.had_master = call.executor.view.master is not None
-                known = {each.application_name for each in call.executor.view.processes}
-                if not call.command.had_master:  # the stop then names the known processes
-                    call.command.targets = tuple(filter(known.__contains__, call.command.targets))
-                elif call.command.is_for_all and self._workload.has_patterns:
-                    call.command.unknown_targets = frozenset(call.command.targets) - known
             self._history.commands.append(call.command)
             self._history.commands.sort(key=lambda command: command.issued_s)
         input_ = deferred.make_input(request)

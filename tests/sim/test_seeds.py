@@ -35,6 +35,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("mesh", 466, id="all replicas are drained"),
         pytest.param("mesh", 894, id="a rolling restart overrides a restart"),
         pytest.param("mesh", 1394, id="two rolling restarts and a missing agent"),
+        pytest.param("mesh", 3198, id="stop --all precedes the first host of a pattern"),
         pytest.param("mesh", 3238, id="a clone of a fenced host has no table"),
         pytest.param("mesh", 3283, id="the only host of a replica is lost"),
         pytest.param("mesh", 3396, id="a restart ends copies on excluded hosts"),

@@ -519,6 +519,7 @@ class Request:
         backup: for `restore`.
         console: the member at which the operator gave the command, if a director relays it.
         pattern: for `start_any_process`, a regular expression for the namespec.
+        is_for_all: the `stop_process` stands for a `stop --all` that cannot follow the sequences.
     """
 
     action: RequestAction
@@ -534,6 +535,7 @@ class Request:
     backup: Backup | None = None
     console: str = ""
     pattern: str = ""
+    is_for_all: bool = False
 
     @property
     def is_large(self) -> bool:

@@ -39,7 +39,14 @@ from supvisors.core.orchestration.system_stop import SystemStop, ending_after
 from supvisors.core.orchestration.views import Views
 from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.reconciler.model import Application, Cluster
-from supvisors.core.records import ClusterRecord, DesiredState, Key, RulesRecord, slot_key
+from supvisors.core.records import (
+    ClusterRecord,
+    DesiredState,
+    Key,
+    RulesRecord,
+    is_pattern_scope,
+    slot_key,
+)
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES
@@ -248,7 +255,9 @@ class Orchestrator:
                 )
                 members = self._shared.processes.members
                 names = tuple(process.namespec for group in groups for process in members(group))
-                request = replace(request, action="stop_process", names=names)
+                request = replace(
+                    request, action="stop_process", names=names, is_for_all=not request.names
+                )
             records = self.translate(request)
             self.desired.write(records)
         return records
@@ -391,6 +400,9 @@ class Orchestrator:
             self._coordinator.changed |= self._shared.addresses.set_of([record.address])
         elif record.address:
             self.reconciler.mark(slot_key(record.name, record.address))
+        elif is_pattern_scope(record.name):
+            for name in self.reconciler.applications:
+                self.reconciler.mark_application(name)
         elif ":" in record.name:
             self.reconciler.mark_program(record.name)
         else:
@@ -474,6 +486,10 @@ class Orchestrator:
     def _reconcile(self, conciliation: ConciliationStrategy | None = None) -> None:
         self._collect_changes()
         self.reconciler.may_act &= self._table.is_writable
+        if self.reconciler.may_act and not self.reconciler.is_up_to_date:
+            self.desired.apply_pattern_stops(self.reconciler.queued)
+            if self.desired.has_changes:
+                self._collect_changes()
         if changed := self.reconciler.advance(conciliation):
             self._sender.update(changed)
             self.views.update(changed)

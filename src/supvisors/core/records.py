@@ -102,6 +102,8 @@ class Cause:
 NO_CAUSE: Final = Cause()
 #: A start sequence above 0 counts as a start that precedes every command.
 RULES: Final = Cause(1, CauseKind.RULES)
+#: Longer patterns may share a record, because every command writes the records of all patterns.
+_PATTERN_SHOWN_MAX: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +112,8 @@ class DesiredState:
 
     The scope is an application (`name` is its name), a program (`name` is a namespec), a replica
     (a namespec and `address`) or a host (`address` alone). For a host, `stop` means drain and
-    `start` means undrain.
+    `start` means undrain. `start --all` and `stop --all` also write a record for each application
+    pattern of the rules; see `pattern_scope`.
 
     Two copies are merged by keeping the later command in each field.
 
@@ -172,6 +175,19 @@ class DesiredState:
         for other in others:
             causes = map(_later, causes, other.causes)
         return DesiredState(self.name, self.address, *causes) if others else self
+
+
+def pattern_scope(pattern: str) -> str:
+    """Return the name of the `DesiredState` for the applications that a pattern will match.
+
+    Supervisor allows no slash in the name of a group, and only a namespec has a colon.
+    """
+    return f"/{pattern[:_PATTERN_SHOWN_MAX].replace(':', '.')}/"
+
+
+def is_pattern_scope(name: str) -> bool:
+    """Return whether the name of a `DesiredState` comes from `pattern_scope`."""
+    return name.startswith("/")
 
 
 def _later(one: Cause, other: Cause) -> Cause:

@@ -327,6 +327,12 @@ def test_stop_application_stops_processes_directly_without_a_master() -> None:
     assert order.wanted == Request("stop_process", ("web:web_1", "web:web_2"))
 
 
+def test_stop_all_without_a_master_also_covers_unreported_programs() -> None:
+    assert asked_for(NO_MASTER, "stop_all_applications", True) == master_request(
+        "stop_process", "web:web_1", "web:web_2", is_for_all=True
+    )
+
+
 @pytest.mark.parametrize(("name", "params"), [r for r in OF_MASTER if r[0] != "stop_application"])
 def test_master_command_is_rejected_without_a_master(name: str, params: list[object]) -> None:
     without = of(NO_MASTER, conflicts=("web:web_1",))

@@ -8,7 +8,8 @@ from supvisors.core.dry_run import try_request
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule
+from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, S
 
 ON_BETA = ProcessRule(start_sequence=1, required=True, addresses=("beta",))
@@ -73,6 +74,56 @@ def test_the_stop_of_one_application_does_not_wait_for_stop_all() -> None:
     cluster.ask_master("stop_all_applications")
     cluster.ask_master("stop_application", "db")
     assert cluster.pending() == ["stop mail:a at beta", "stop db:a at beta"]
+
+
+def late_application(*, has_patterns: bool) -> ManagedCluster:
+    """Return a cluster with rules for `late`, an application that no host has yet."""
+    cluster = ManagedCluster({"shop:a": ON_BETA})
+    applications = dict.fromkeys(("shop", "late"), ApplicationRule(start_sequence=1))
+    rules = dict.fromkeys(("shop:a", "late:a"), ON_BETA)
+    cluster.apply_rules(FixedRules(rules, applications, has_patterns=has_patterns))
+    cluster.run_for(2)
+    return cluster
+
+
+def add_late_application(cluster: ManagedCluster) -> list[str]:
+    """Add the group `late` on beta, and return the commands that follow."""
+    cluster.deliver("beta", cluster.taps["beta"].add("late", [ProcessInfo("late", "a", S.STOPPED)]))
+    return cluster.run_for(2)
+
+
+@pytest.mark.parametrize("has_patterns", [False, True])
+@pytest.mark.parametrize(
+    "stop_all",
+    [Request("stop_all_applications"), Request("stop_process", ("shop:a",), is_for_all=True)],
+    ids=["in sequence", "as without a master"],
+)
+def test_stop_all_also_holds_for_an_application_that_is_reported_later(
+    stop_all: Request, has_patterns: bool
+) -> None:
+    cluster = late_application(has_patterns=has_patterns)
+    cluster.handle_input(MasterRequest(100, stop_all))
+    assert cluster.run_for(2) == ["stop shop:a at beta"]
+    assert add_late_application(cluster) == []
+    cluster.ask_master("start_application", "late")
+    assert cluster.run_for(2) == ["start late:a at beta"]
+
+
+def test_start_all_ends_the_stop_of_applications_that_a_pattern_will_match() -> None:
+    cluster = late_application(has_patterns=True)
+    one_at_a_time(cluster, "stop_all_applications")
+    one_at_a_time(cluster, "restart_sequence")
+    assert add_late_application(cluster) == ["start late:a at beta"]
+
+
+def test_start_all_ends_the_stop_of_a_matched_application_that_is_no_longer_reported() -> None:
+    cluster = late_application(has_patterns=True)
+    one_at_a_time(cluster, "stop_all_applications")
+    add_late_application(cluster)
+    cluster.remove_group("beta", "late")
+    cluster.run_for(2)
+    one_at_a_time(cluster, "restart_sequence")
+    assert add_late_application(cluster) == ["start late:a at beta"]
 
 
 def pool() -> ManagedCluster:

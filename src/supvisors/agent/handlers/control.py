@@ -286,7 +286,7 @@ def stop_all_applications(context: CommandContext, wait: bool) -> Deferred:
         managed = [
             s for s in context.view.processes if context.rules.is_managed(s.application_name)
         ]
-        return _request("stop_process", wait, names=_names(managed))
+        return _request("stop_process", wait, names=_names(managed), is_for_all=True)
     lookup.check_master(context.view)
     return _request("stop_all_applications", wait)
 

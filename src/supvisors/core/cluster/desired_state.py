@@ -14,12 +14,13 @@ from dataclasses import replace
 
 from supvisors.core.messages import Location
 from supvisors.core.outputs import AppendRecord, PersistDesiredState
-from supvisors.core.records import NO_CAUSE, RULES, Cause, DesiredState, Key
+from supvisors.core.records import NO_CAUSE, RULES, Cause, DesiredState, Key, pattern_scope
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process_table import ChangeFeed
 from supvisors.model import ExtraArgs
+from supvisors.patterns import compile_pattern
 
 
 class DesiredStates:
@@ -189,6 +190,17 @@ class DesiredStates:
         """Merge operator commands received from another host or from the replicated table."""
         for record in records:
             self._merge(self._shareable(record))
+
+    def apply_pattern_stops(self, applications: Iterable[str]) -> None:
+        """As the master, extend a `stop --all` to the applications whose names it did not know.
+
+        The stop keeps its timestamp, so it does not override a later start of an application.
+        """
+        rules = self._processes.rules
+        records = ((each, self.get(pattern_scope(each))) for each in rules.patterns)
+        stops = [(compile_pattern(text), each.stop) for text, each in records if each.is_stopped]
+        for name in filter(rules.is_managed, applications) if stops else ():
+            self.merge(DesiredState(name, stop=stop) for each, stop in stops if each.matches(name))
 
     def raise_timestamp(self, timestamp: int) -> None:
         """Record a timestamp that later commands must exceed."""

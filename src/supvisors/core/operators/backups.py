@@ -32,6 +32,7 @@ from supvisors.core.records import (
     DesiredState,
     Key,
     RulesRecord,
+    is_pattern_scope,
     slot_key,
 )
 from supvisors.core.rulebook import RuleBook, is_automatic
@@ -123,8 +124,10 @@ class Backups:
             if self._is_unrepeatable(outcome)
             for scope in _scopes(outcome.slot.namespec, outcome.slot.replica)
         }
+        # The stop of a pattern would also apply to the applications that were added since.
+        named = (record for record in self._desired if not is_pattern_scope(record.name))
         records = [
-            *(self._saved(record, unrepeatable) for record in self._desired),
+            *(self._saved(record, unrepeatable) for record in named),
             *filter(None, map(_local_stop, outcomes)),
         ]
         return Backup(

@@ -276,7 +276,7 @@ class RequestForwarder:
 
         if self._leadership.leads:
             self._await_commit(records, confirmed)
-        elif self._leadership.master is not None and records:
+        elif self._leadership.master is not None and records and request.names:
             self._send_to_master(request, confirmed)
         else:
             confirmed(CallResult(""))

@@ -176,6 +176,11 @@ class Reconciler:
         """The sorted names of the applications that have programs to reconcile."""
         return sorted(name for name, group in self._groups.items() if group.outcomes)
 
+    @property
+    def queued(self) -> Iterator[str]:
+        """The names of the applications that the next call of `advance` evaluates."""
+        return (name for _, name in self._queue)
+
     def application(
         self, name: str, keys: Iterable[Key], extra: Sequence[DesiredState] = ()
     ) -> Application:

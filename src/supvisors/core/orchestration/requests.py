@@ -24,7 +24,16 @@ from supvisors.core.reconciler.placement import (
     strategy_of,
 )
 from supvisors.core.reconciler.requires import Standing, entries_of
-from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState, Key, slot_key
+from supvisors.core.records import (
+    NO_CAUSE,
+    Cause,
+    CauseKind,
+    DesiredState,
+    Key,
+    is_pattern_scope,
+    pattern_scope,
+    slot_key,
+)
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
@@ -181,16 +190,22 @@ class Requests:
                 yield from self._start_application(replace(request, names=(name,)), cause)
             else:
                 yield DesiredState(name, start=cause)
+        for pattern in self._processes.rules.patterns:
+            yield DesiredState(pattern_scope(pattern), start=cause)
 
     def _stop_all(self, request: Request, cause: Cause) -> _Records:
         """Stop the managed applications. The records are in sequence, as in `_start_all`."""
         rules = {name: self._slots.application_rule(name) for name in self._managed_applications()}
         for name in sorted(rules, key=lambda each: -rules[each].stop_rank):
             yield DesiredState(name, stop=cause)
+        for pattern in self._processes.rules.patterns:
+            yield DesiredState(pattern_scope(pattern), stop=cause)
 
     def _managed_applications(self) -> list[str]:
         """Return the managed applications, including those that no host has reported yet."""
         names = {*self._reconciler.applications, *self._processes.rules.applications}
+        stopped = (each.name for each in self._desired if each.is_stopped and not each.address)
+        names.update(name for name in stopped if ":" not in name and not is_pattern_scope(name))
         return sorted(filter(self._slots.is_managed, names))
 
     def _sequenced(self, name: str) -> list[Outcome]:
@@ -301,6 +316,8 @@ class Requests:
                 if host:
                     self._check_runs_on(process, host)
                 yield DesiredState(name, stop=cause)
+        if request.is_for_all:  # for the programs that no host has reported to this agent
+            yield from self._stop_all(request, cause)
 
     def is_direct_stop(self, process: Process, host: str) -> bool:
         """Return whether a stop goes straight to the hosts, without being stored.
