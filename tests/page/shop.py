@@ -36,7 +36,7 @@ PROGRAMS = programs(
 class Shop:
     """Starts the hosts. The init job `loader` runs for as long as the file `gate` exists."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, last_to_start: str = "shop:web_10") -> None:
         self.cluster = cluster
         self.supervisords = cluster.by_name
         self.gate = cluster.directory / "gate"
@@ -50,7 +50,7 @@ class Shop:
         )
         cluster.start()
         wait_for(lambda: "HTTP server ready" in self.http_host.log(), self.http_host.log)
-        wait_for(lambda: self.places("shop:web_10"), cluster.logs)
+        wait_for(lambda: self.places(last_to_start), cluster.logs)
 
     def places(self, namespec: str) -> list[str]:
         """Return the hosts on which a process runs, according to the supervisords."""
