@@ -11,6 +11,7 @@ import {
   Server,
   Settings,
   Star,
+  TriangleAlert,
 } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
@@ -204,7 +205,7 @@ function routineMessage(): Message {
 function Banner() {
   const urgent = urgentMessage();
   const [tone, text, action, fades] = urgent ?? routineMessage();
-  const Icon = tone === "bad" ? CircleX : Info;
+  const Icon = tone === "bad" ? CircleX : tone === "busy" ? TriangleAlert : Info;
   return (
     <div
       class={`banner edge-${tone}${urgent ? "" : " routine"}${fades ? " fades" : ""}`}

@@ -40,7 +40,9 @@ function Bar({ answer: { value, problem } }: { answer: Answer<Day> }) {
           <Period key={period.start_ms} period={period} />
         ))}
       </span>
-      <span>{value?.percent === undefined ? "—" : `${value.percent} %`}</span>
+      <span title="The share of the time in which the application was not Down">
+        {value?.percent === undefined ? "—" : `${value.percent} %`}
+      </span>
     </div>
   );
 }
@@ -58,10 +60,15 @@ export function Availability({ name }: { name: string }) {
   const answer = useDay(name, 5000);
   return (
     <div class="availability-day">
-      <Bar answer={answer} />
       <p class="quiet">
         <b>Availability, last 24 hours:</b>{" "}
         {answer.value ? summary(answer.value.total) : (answer.problem ?? "…")}
+      </p>
+      <Bar answer={answer} />
+      <p class="availability-axis quiet" aria-hidden="true">
+        <span>24 h ago</span>
+        <span>12 h ago</span>
+        <span>now</span>
       </p>
     </div>
   );

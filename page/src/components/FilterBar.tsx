@@ -83,7 +83,8 @@ export function FilterBar({
           type="search"
           id="find"
           aria-label="Search"
-          placeholder="Search  /"
+          placeholder="Search"
+          title="Search (/)"
           class={find && "set"}
           value={find}
           onInput={(event) => go(linkWith({ find: event.currentTarget.value }), "replaceState")}

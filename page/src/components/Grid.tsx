@@ -19,7 +19,7 @@ touch.onchange = () => {
 };
 const REM_PX = Number.parseFloat(getComputedStyle(document.documentElement).fontSize);
 /** Up to this width the style sheet gives an entry of a feed two lines. */
-const NARROW_REM = 60;
+const NARROW_REM = 56;
 
 interface GridProps {
   label: string;

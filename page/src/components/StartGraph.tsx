@@ -89,14 +89,14 @@ export function Progress({ names, reasons }: { names: string[]; reasons: Reasons
 function place({ nodes, edges }: Graph, vertical: boolean) {
   const remPx = Number.parseFloat(getComputedStyle(document.documentElement).fontSize);
   const sizeRem = (node: GraphNode) =>
-    node.kind === "step" ? [1.5 + node.step.length / 2.2, 1.5] : vertical ? [10.25, 7] : [15, 6];
+    node.kind === "step" ? [1.5 + node.step.length / 2.2, 1.5] : vertical ? [9.5, 7] : [15, 6];
   const placed = new graphlib.Graph({ multigraph: true });
   placed.setGraph({
     rankdir: vertical ? "TB" : "LR",
     nodesep: 12,
-    edgesep: 12,
+    edgesep: vertical ? 6 : 12,
     ranksep: vertical ? 32 : 48,
-    marginx: 12,
+    marginx: vertical ? 6 : 12,
     marginy: 16,
   });
   for (const node of nodes) {
@@ -199,7 +199,7 @@ function Single({ node, reasons }: NodeProps) {
       note={state ? reasonText(reason) || facts.filter(Boolean).join(" · ") : "No host has it"}
     >
       {body ? <ProcessState body={body} /> : <State name={state ?? "UNKNOWN"} />}{" "}
-      <span class="quiet">{placesText(body)}</span>
+      <span class="quiet">{placesText(body) && `on ${placesText(body)}`}</span>
     </Card>
   );
 }

@@ -18,13 +18,18 @@ const GRID = { stroke: "#8883", width: 1 };
 /** The room for the labels of the axes. */
 const LEFT_PX = 64;
 const BOTTOM_PX = 22;
-const PADDING_PX = 8;
+const TOP_PX = 8;
+const RIGHT_PX = 24;
 const DAY_MS = 86_400_000;
 
 function timeLabel(dateMs: number, stepMs: number): string {
   const text = dateText(dateMs, zone.peek() === "utc");
   return stepMs >= DAY_MS ? text.slice(5, 10) : text.slice(11, stepMs < 60_000 ? 19 : 16);
 }
+
+/** Doubles `top` until it reaches `max`, so that the labels are round and rarely change. */
+const axisTop = (max: number, top: number) =>
+  top * 2 ** Math.max(0, Math.ceil(Math.log2(max / top)));
 
 interface PlotProps {
   label: string;
@@ -61,12 +66,12 @@ function Plot(props: PlotProps) {
         height: 1,
         ms: 1,
         legend: { show: false },
-        padding: [PADDING_PX, PADDING_PX, 0, 0],
+        padding: [TOP_PX, RIGHT_PX, 0, 0],
         cursor: { y: false, points: { show: false }, drag: { x: false, y: false } },
         hooks: { setCursor: [({ cursor }) => setIndex(cursor.idx ?? null)] },
         scales: {
           x: { range: () => latest.current.rangeMs },
-          y: { range: (_plot, _min, max) => [0, Math.max(max ?? 0, latest.current.top)] },
+          y: { range: (_plot, _min, max) => [0, axisTop(max ?? 0, latest.current.top)] },
         },
         axes: [
           {
@@ -252,7 +257,7 @@ export function Histogram({ entries, sinceMs, untilMs, completeMs, choose }: His
       />
       <div
         class="histogram-area"
-        style={{ inset: `${PADDING_PX}px ${PADDING_PX}px ${BOTTOM_PX}px ${LEFT_PX}px` }}
+        style={{ inset: `${TOP_PX}px ${RIGHT_PX}px ${BOTTOM_PX}px ${LEFT_PX}px` }}
       >
         <div
           class="unread"

@@ -1,5 +1,5 @@
 // Small text components: states, names, times and messages.
-import { CircleDashed, CircleDot, CircleHelp, CircleStop, CircleX } from "lucide-preact";
+import { CircleDashed, CircleDot, CircleHelp, CircleMinus, CircleX } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { serverNowMs, tickMs } from "../api/socket";
 import { applications, hosts, isJoined, processes } from "../state/cluster";
@@ -7,17 +7,17 @@ import { dateText, formatDuration, pieces, SHAPES, type Tone, toneOf } from "../
 import type { Answer } from "../state/query";
 import { type Kind, linkToDetail, zone } from "../state/route";
 
-const ICONS = {
+export const TONE_ICONS = {
   good: CircleDot,
   busy: CircleDashed,
-  rest: CircleStop,
+  rest: CircleMinus,
   bad: CircleX,
   unknown: CircleHelp,
 };
 
 /** A state as icon, word and colour. In copied text, a character stands in for the icon. */
 export function State({ name, tone = toneOf(name) }: { name: string; tone?: Tone }) {
-  const Icon = ICONS[tone];
+  const Icon = TONE_ICONS[tone];
   return (
     <span class={`state ${tone}`}>
       <Icon />

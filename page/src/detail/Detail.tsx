@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { ActionBar } from "../actions/ActionBar";
 import { clusterActions } from "../actions/catalogue";
+import { HealthBadge } from "../components/HealthBadge";
 import { Pairs, State } from "../components/text";
 import { applications, clusterState, clusterSummary, hosts, processes } from "../state/cluster";
 import { formatList, formatNumber } from "../state/format";
@@ -10,7 +11,7 @@ import { Panel, Sheet } from "./Panel";
 import { ProcessDetail } from "./ProcessDetail";
 
 function ClusterDetail() {
-  const { address, master, quorum, rules, fenced, absent } = clusterSummary.value;
+  const { address, master, quorum, rules, fenced, absent, cluster_health } = clusterSummary.value;
   const facts = {
     Master: master || "none",
     Quorum: quorum ? "reached" : "lost, so no programs are started or moved",
@@ -25,7 +26,14 @@ function ClusterDetail() {
     <Panel
       kind="Cluster"
       name="All hosts"
-      state={<State name={clusterState.value} />}
+      state={
+        <>
+          <HealthBadge status={cluster_health} />{" "}
+          <span class="neutral">
+            <State name={clusterState.value} />
+          </span>
+        </>
+      }
       about={`data from ${address}`}
       actions={<ActionBar place="site" actions={clusterActions()} />}
       tabs={{

@@ -137,7 +137,7 @@ function RequestForm({ operation }: { operation: Operation }) {
           />
         ))}
         <div class="controls">
-          <button type="submit" aria-disabled={!!off || !!reply?.isOpen}>
+          <button type="submit" class="primary" aria-disabled={!!off || !!reply?.isOpen}>
             Send request
           </button>
           <button

@@ -143,17 +143,21 @@ function OneApplication({ name }: { name: string }) {
     <section class="box application-view">
       <div class="application-head">
         <div class="application-summary">
-          <h2>
-            <a href={linkTo("applications")}>Applications</a> <span aria-hidden="true">/</span>{" "}
-            <bdi title={name}>{name}</bdi>
-          </h2>
-          <p class="application-status">
-            <HealthBadge status={clusterSummary.value.application_health[name]} />
-            <State name={body?.statename ?? "removed"} />
-            <Failure name={name} />
+          <div class="application-title">
+            <h2>
+              <a href={linkTo("applications")}>Applications</a> <span aria-hidden="true">/</span>{" "}
+              <bdi title={name}>{name}</bdi>
+            </h2>
             <a class="button small" href={linkTo("logs", { of: `${name}:*` })}>
               <ScrollText /> Logs
             </a>
+          </div>
+          <p class="application-status">
+            <HealthBadge status={clusterSummary.value.application_health[name]} />
+            <span class="neutral">
+              <State name={body?.statename ?? "removed"} />
+            </span>
+            <Failure name={name} />
           </p>
           <Progress names={names} reasons={reasons} />
         </div>

@@ -1,5 +1,6 @@
 // The table of applications, the least healthy first.
 
+import { TriangleAlert } from "lucide-preact";
 import { applicationActions } from "../actions/catalogue";
 import { AvailabilityBar } from "../components/Availability";
 import { DataTable, type TableSpec } from "../components/DataTable";
@@ -20,8 +21,13 @@ const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
 export function Failure({ name }: { name: string }) {
   const body = applications.get(name);
   const { failed, unreachable } = processCounts.value.byApplication.get(name) ?? {};
+  if (body?.major_failure) return <State name={failureText(body)} tone="bad" />;
   if (failureText(body))
-    return <State name={failureText(body)} tone={body?.major_failure ? "bad" : "busy"} />;
+    return (
+      <span class="busy">
+        <TriangleAlert /> {failureText(body)}
+      </span>
+    );
   if (unreachable) return <State name={`${unreachable} last known`} tone="unknown" />;
   return failed ? <State name={`${failed} failed`} tone="bad" /> : null;
 }

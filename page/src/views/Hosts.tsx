@@ -33,7 +33,7 @@ const MEASURES: Measure<HostSample>[] = [
     label: "Network",
     of: (sample) => sample.network_received_bytes_per_s + sample.network_sent_bytes_per_s,
     text: (value) => `${size(value)}/s`,
-    top: 10_000,
+    top: 16_384,
   },
 ];
 

@@ -1,21 +1,11 @@
 // What runs where: a card for each host or application, with its processes as chips.
-import {
-  ArrowRight,
-  Boxes,
-  CircleCheck,
-  CircleDashed,
-  CircleHelp,
-  CirclePause,
-  CircleX,
-  Server,
-  ServerOff,
-} from "lucide-preact";
+import { ArrowRight, Boxes, Server, ServerOff } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useMemo, useRef } from "preact/hooks";
 import type { HealthStatus } from "../../api/types";
 import { HealthBadge } from "../../components/HealthBadge";
 import { useHeldOrder, useHold } from "../../components/held";
-import { State } from "../../components/text";
+import { State, TONE_ICONS } from "../../components/text";
 import { applications, clusterSummary, hosts, master } from "../../state/cluster";
 import { formatNumber, pluralize, SHAPES, type Tone, toneOf } from "../../state/format";
 import {
@@ -46,13 +36,6 @@ const CHIPS_MAX = 200;
 const CARD_CHIPS_MIN = 8;
 const CARD_CHIPS_MAX = 40;
 
-const ICONS = {
-  good: CircleCheck,
-  busy: CircleDashed,
-  bad: CircleX,
-  unknown: CircleHelp,
-  rest: CirclePause,
-};
 const HEALTH_TONES: Record<HealthStatus, Tone> = {
   Healthy: "good",
   Progressing: "busy",
@@ -95,7 +78,7 @@ function applicationGroups(): Group[] {
 
 function Chip({ name, isShort, tone, note, isGone }: Look & { name: string; isShort: boolean }) {
   return useMemo(() => {
-    const Icon = isGone && tone === "rest" ? ArrowRight : ICONS[tone];
+    const Icon = isGone && tone === "rest" ? ArrowRight : TONE_ICONS[tone];
     const cut = name.indexOf(":") + 1;
     return (
       <a
@@ -106,10 +89,12 @@ function Chip({ name, isShort, tone, note, isGone }: Look & { name: string; isSh
         tabIndex={-1}
       >
         <Icon />
-        <bdi>
-          <span class={isShort ? "unseen" : "quiet"}>{name.slice(0, cut)}</span>
-          {name.slice(cut)}
-        </bdi>{" "}
+        <span class="chip-name">
+          <bdi>
+            <span class={isShort ? "unseen" : "quiet"}>{name.slice(0, cut)}</span>
+            {name.slice(cut)}
+          </bdi>
+        </span>{" "}
         <small>{note}</small>
       </a>
     );
@@ -226,7 +211,7 @@ function GroupCard({ group, most }: { group: Group; most: number }) {
 function Nowhere({ most }: { most: number }) {
   const { down, stopped } = byHost.value;
   const card = (label: string, tone: Tone, members: Members, about: string, more: string) => {
-    const Icon = ICONS[tone];
+    const Icon = TONE_ICONS[tone];
     const head = (
       <div class="map-head">
         <h3>
