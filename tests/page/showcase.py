@@ -38,7 +38,8 @@ test $((n % 7)) = 0 && echo "$(date +%T) WARNING GET /search took 1.4 s"
 test $((n % 11)) = 0 && echo "$(date +%T) ERROR POST /payment 502" >&2
 sleep 2; done"""
 SCRIPTS = {
-    "database": r"""echo replaying the journal; sleep 3; echo ready for connections
+    "database": r"""echo replaying the journal
+while test -e $(dirname $0)/gate; do sleep 0.2; done; echo ready for connections
 n=0; while n=$((n + 1)); do
 printf '{"level": "info", "message": "checkpoint written", "number": %s}\n' $n; sleep 2; done""",
     "web_1": _WEB,
@@ -58,7 +59,11 @@ PROGRAMS = programs(
 
 @contextmanager
 def showcase(directory: Path) -> Iterator[Shop]:
-    """Run the cluster. `office:printer` is stopped, and fails if it is started."""
+    """Run the cluster.
+
+    `office:printer` is stopped, and fails if it is started. A database that starts is not ready
+    for as long as the file `Shop.gate` exists.
+    """
     for name, script in SCRIPTS.items():
         (directory / f"{name}.sh").write_text(script)
     with managed(directory, RULES, OPTIONS, PROGRAMS) as cluster:

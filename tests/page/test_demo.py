@@ -176,6 +176,9 @@ def test_header_and_filters_take_at_most_a_quarter_of_a_phone(
 ) -> None:
     with profile(browser, viewport={"width": 390, "height": 844}) as context:
         tab = Tab(context, demo.link, "overview")
+        tab.go("logs?of=shop:*")
+        log = tab.main.get_by_role("log")
+        assert log.evaluate("(log) => log.getBoundingClientRect().top") <= 844 / 4
         for view in ("hosts", "applications", "timeline", "processes?state=FATAL"):
             tab.go(view)
             filters = tab.main.get_by_role("search")
@@ -183,6 +186,34 @@ def test_header_and_filters_take_at_most_a_quarter_of_a_phone(
         tab.button("Filters").click()
         expect(filters.get_by_label("State")).to_have_value("FATAL")
         expect(filters.get_by_label("State")).to_be_visible()
+
+
+def test_clicking_a_truncated_name_does_not_scroll_its_cell(
+    browser: Browser, demo: RunningDemo
+) -> None:
+    with profile(browser, viewport={"width": 1000, "height": 800}) as context:
+        tab = Tab(context, demo.link, "processes?find=supvisors_http&show=site")
+        cell = tab.main.get_by_role("gridcell").first
+        assert cell.evaluate("(cell) => cell.scrollWidth > cell.clientWidth")
+        cell.get_by_role("link").click()
+        expect(tab.detail).to_contain_text("supvisors_http")
+        expect(cell).to_have_js_property("scrollLeft", 0)
+
+
+def test_availability_bars_show_how_each_application_fared(
+    context: BrowserContext, demo: RunningDemo
+) -> None:
+    """The shop lost its required database for a moment, and the office has a broken printer."""
+    tab = Tab(context, demo.link, "applications")
+    for name, status in (("supvisors_http", "healthy"), ("office", "(down|degraded)")):
+        bar = tab.row(name).get_by_role("img", name=re.compile(f"^Last 24 hours: {status} "))
+        expect(bar.locator("> *")).to_have_count(48)
+        expect(bar.locator("> * > *").last).to_be_visible()
+    expect(tab.row("supvisors_http")).to_contain_text("100 %")
+    tab.go("application?name=shop")
+    expect(tab.main).to_contain_text(re.compile("Availability, last 24 hours: down .*healthy"))
+    expect(tab.main.locator(".availability .down").first).to_be_visible()
+    expect(tab.main.locator(".availability")).to_have_text(re.compile(r"^\d\d?(\.\d+)? %$"))
 
 
 def test_success_fades_and_failure_stays(context: BrowserContext, demo: RunningDemo) -> None:

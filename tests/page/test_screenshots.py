@@ -5,6 +5,7 @@ The files are named STATE-WIDTH-THEME-VIEW.png. The degraded cluster is made fro
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 from xmlrpc.client import Fault
 
@@ -14,35 +15,47 @@ from playwright.sync_api import Browser, expect
 from tests.live.managed import wait_copies
 from tests.page.browser import SMALL_TARGETS, Tab, profile
 from tests.page.shop import Shop
+from tests.page.showcase import showcase
 
 pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
 
 LINKS = {
     "overview": "overview",
+    "overview-by-application": "overview?by=application",
     "hosts": "hosts",
     "applications": "applications",
     "processes": "processes",
     "timeline": "timeline",
     "settings": "settings",
-    "logs": "logs?of=shop:db,tool:crash",
-    "application": "application?name=shop",
-    "process-detail": "processes?show=process:shop:db",
-    "process-statistics": "processes?show=process:shop:db&tab=statistics",
+    "logs": "logs?of=shop:*,office:printer",
+    "application": "application?name=station",
+    "application-processes": "application?name=shop&section=processes",
+    "process-detail": "processes?show=process:shop:database",
+    "process-copies": "processes?show=process:station:camera&tab=copies",
+    "process-statistics": "processes?show=process:shop:database&tab=statistics",
     "host-detail": "hosts?show=host:beta",
+    "host-what-if": "hosts?show=host:alpha&tab=what+if",
     "cluster-detail": "overview?show=site",
     "api": "api",
-    "host-what-if": "hosts?show=host:beta&tab=what+if",
-    "application-processes": "application?name=shop&section=processes",
 }
+CLIPPED_TITLES = """[...document.querySelectorAll(".data-table [role=columnheader]")]
+    .filter((title) => title.scrollWidth > title.clientWidth)
+    .map((title) => `clipped title: ${title.textContent}`)"""
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
+    with showcase(tmp_path_factory.mktemp("showcase")) as running:
+        yield running
 
 
 @pytest.fixture(scope="module", params=["healthy", "degraded"])
 def state(request: pytest.FixtureRequest, shop: Shop) -> str:
     if request.param == "degraded":
         with suppress(Fault):  # it exits at once
-            shop.supervisords["alpha"].rpc().supervisor.startProcess("tool:crash")
+            shop.supervisords["alpha"].rpc().supervisor.startProcess("office:printer")
         shop.cluster.kill_host("beta")
-        wait_copies(shop.cluster, "shop:db", ["gamma"], "alpha", "gamma")
+        wait_copies(shop.cluster, "shop:web_2", ["gamma"], "alpha", "gamma")
     return str(request.param)
 
 
@@ -61,11 +74,13 @@ def test_every_view_is_saved_and_passes_accessibility_checks(
             tab.wait_answered()
             faults.extend(tab.inspect(f"{state}-{width_px}-{look}-{name}"))
             faults.extend(tab.page.evaluate(SMALL_TARGETS) if width_px == 390 else [])
+            faults.extend(tab.page.evaluate(CLIPPED_TITLES))
 
         for name, link in LINKS.items():
             tab.go(link)
             inspect(name)
-        tab.button("Stop").click()
+        tab.go("application?name=shop")
+        tab.button("Restart").click()
         inspect("dialog")
         tab.keys("Escape", "?")
         inspect("keys")
