@@ -16,7 +16,8 @@ import { LogStreams } from "./streams";
 import { LEVELS, type Level } from "./structure";
 import "./Viewer.css";
 
-const PAINT_PERIOD_MS = 200;
+/** The server polls a log at the same rate. */
+const PAINT_PERIOD_MS = 250;
 /** The number of `.hue-N` classes. */
 export const HUES = 6;
 
@@ -115,7 +116,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
     const levels = LEVELS.slice(LEVELS.indexOf(level));
     if (!level && !filter) return all;
     return all.filter(
-      (line) => line.isNote || (levels.includes(line.level) && (filter?.matches.has(line) ?? true)),
+      (line) => line.isNote || (levels.includes(line.level) && (!filter || filter.matchesOf(line))),
     );
   }, [all, level, filter, filter?.searchedKey]);
 
@@ -144,7 +145,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         line={line}
         label={labelOf(line.source.namespec)}
         hue={namespecs.indexOf(line.source.namespec) % HUES}
-        matches={filter?.matches.get(line)}
+        matches={filter?.matchesOf(line)}
         formatsJson={!jsonFormat.value}
       />
     );

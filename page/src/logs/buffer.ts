@@ -185,7 +185,8 @@ export class Source {
       text += fitting;
       truncatedChars += piece.length - fitting.length;
     });
-    text = structuredClone(text); // a slice would keep the whole chunk in memory
+    // A slice of the chunk would keep all of it in memory. This copies faster than `structuredClone`.
+    text = ` ${text}`.slice(1);
     const { level, isJson } = classify(text, this.lastLevel);
     const { address } = this;
     const content = { text, runs, truncatedChars, level, isJson, isNote: false };

@@ -19,13 +19,14 @@ const trustedUrl =
         .createScriptURL("");
 
 export class Search {
-  /** The result of `findMatches` for each line that matches. */
-  readonly matches = new WeakMap<Line, number[]>();
   /** Why the search has stopped, or "". */
   problem = "";
   /** The key of the last line that was searched. */
   searchedKey = 0;
   private lines: readonly Line[] = [];
+  /** By line key, from `firstKey` on. Filtering a full buffer with a map is several times slower. */
+  private readonly results: (number[] | null | undefined)[] = [];
+  private firstKey = 0;
   /** The lines that the worker is searching, or null if it is idle. */
   private batch: readonly Line[] | null = [];
   private worker: Worker | undefined;
@@ -51,7 +52,7 @@ export class Search {
     this.worker.onmessage = ({ data }: MessageEvent<(number[] | null)[]>) => {
       clearTimeout(this.timer);
       this.batch?.forEach((line, index) => {
-        if (data[index]) this.matches.set(line, data[index]);
+        if (line.key >= this.firstKey) this.results[line.key - this.firstKey] = data[index];
         this.searchedKey = line.key;
       });
       this.batch = null;
@@ -60,9 +61,17 @@ export class Search {
     };
   }
 
-  /** Searches those of the lines that are new. */
+  /** Returns the result of `findMatches` for a line, or undefined if no match is known. */
+  matchesOf(line: Line): number[] | undefined {
+    return this.results[line.key - this.firstKey] ?? undefined;
+  }
+
+  /** Searches those of the lines that are new, and forgets the results of dropped lines. */
   update(lines: readonly Line[]): void {
     this.lines = lines;
+    const firstKey = lines[0]?.key ?? this.firstKey;
+    this.results.splice(0, firstKey - this.firstKey);
+    this.firstKey = firstKey;
     if (this.batch || !this.worker) return;
     const first = lines.findLastIndex((line) => line.key <= this.searchedKey) + 1;
     if (first === lines.length) return;
