@@ -129,6 +129,22 @@ function RowActions({ spec, name, isCursor, ask }: RowActionsProps) {
 
 const classOf = ({ id, isNumber }: Column) => `col-${id}${isNumber ? " number" : ""}`;
 
+interface DataCellProps {
+  column: Column;
+  name: string;
+  children: ComponentChildren;
+}
+
+/** A component of its own, so that a change renders only the cells that have read it. */
+function DataCell({ column, name, children }: DataCellProps) {
+  return (
+    <div role="gridcell" class={classOf(column)} title={column.tooltip?.(name)}>
+      {children}
+      {column.cell(name)}
+    </div>
+  );
+}
+
 /** Shows how many hosts have yet to be measured, because until then the order is incomplete. */
 function SweepNote({ meter }: { meter: Meter<unknown> }) {
   const reachable = hosts.names.value.filter(isReachable);
@@ -184,10 +200,9 @@ export function DataTable({ spec, label, keys, scope, empty, isMain }: DataTable
     ({ name, isCursor }: { name: string; isCursor?: boolean }) => (
       <>
         {columns.map((column, index) => (
-          <div role="gridcell" class={classOf(column)} title={column.tooltip?.(name)}>
+          <DataCell column={column} name={name}>
             {!index && canSelect && <SelectBox name={name} selection={selection} toggle={toggle} />}
-            {column.cell(name)}
-          </div>
+          </DataCell>
         ))}
         <RowActions spec={spec} name={name} isCursor={isCursor} ask={ask} />
       </>
