@@ -220,7 +220,8 @@ def test_busy_timeline_shows_newest_events_first_and_marks_gaps(
         local = date.inner_text()[-8:]
         utc = str(date.get_attribute("title"))[11:19]
         assert (int(local[3:5]) - int(utc[3:5])) % 60 == 45
-        box = tab.main.get_by_role("img", name="Entries over time").bounding_box()
+        chart = tab.main.get_by_role("img", name="Entries over time")
+        box = chart.locator(".u-over").bounding_box()  # the area between the axes
         assert box is not None
         for share, button in ((0.25, tab.page.mouse.down), (0.5, tab.page.mouse.up)):
             tab.page.mouse.move(box["x"] + share * box["width"], box["y"] + 9)
