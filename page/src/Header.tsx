@@ -88,7 +88,7 @@ function Freshness() {
 function ClusterLine() {
   const count = hosts.names.value.length;
   return (
-    <p class="site">
+    <p class="cluster">
       {seenBy.value && (
         <>
           <State
@@ -277,7 +277,7 @@ export function Header() {
             {seenBy.value && <span>data from {seenBy.value}</span>}
           </p>
         </div>
-        <a class="button plain" href={linkToDetail("site")}>
+        <a class="button plain" href={linkToDetail("cluster")}>
           <Network />
           <span>Cluster</span>
         </a>

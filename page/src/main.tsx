@@ -56,7 +56,7 @@ function Page() {
   const name = freshness.value === "locked" && view.value !== "api" ? "settings" : view.value;
   const isStandalone = STANDALONE.includes(name);
   const Body = BODIES[name];
-  const show = seenBy.value && query.value.show?.match(/^(site$|(host|process):.+)/s)?.[0];
+  const show = seenBy.value && query.value.show?.match(/^(cluster$|(host|process):.+)/s)?.[0];
   const isStale = freshness.value !== "live" && (!isStandalone || show);
   return (
     <>

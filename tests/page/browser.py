@@ -129,8 +129,8 @@ class Tab:
         assert self.page.evaluate("window.isFirstLoad"), "the page was loaded again"
 
     def _shown(self) -> dict[str, Any]:
-        shown: dict[str, Any] = {"site": self.page.locator(".site").text_content()}
-        shown["site"] = shown["site"][2:].replace("✕ no master", " master ")
+        shown: dict[str, Any] = {"cluster": self.page.locator(".cluster").text_content()}
+        shown["cluster"] = shown["cluster"][2:].replace("✕ no master", " master ")
         for view in ("Hosts", "Applications", "Processes"):
             self.go(view.lower())
             rows = self.rows(view)
@@ -169,7 +169,7 @@ def _expected_from_status(conf: Path) -> dict[str, Any]:
     named = {f"{p['application_name']}:{p['process_name']}": p for p in status["processes"]}
     count = f"{list(hosts.values()).count('RUNNING')}/{len(hosts)} hosts"
     return {
-        "site": f"{status['supvisors']['statename']} master {status['master']}{count}",
+        "cluster": f"{status['supvisors']['statename']} master {status['master']}{count}",
         "Hosts": hosts,
         "Applications": {a["application_name"]: a["statename"] for a in status["applications"]},
         "Processes": {name: body["statename"] for name, body in named.items()},

@@ -295,5 +295,5 @@ def test_ui_reloads_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop
     shop.cluster.wait_agreement()
     tab.wait_consistent(shop.conf)
     command_result("Shut down cluster")
-    assert [site.wait_ended() for site in shop.supervisords.values()] == [0, 0, 0]
+    assert [host.wait_ended() for host in shop.supervisords.values()] == [0, 0, 0]
     expect(tab.header).to_contain_text("Disconnected")

@@ -29,7 +29,7 @@ DETAILS = {
     "statistics": "process:shop:database&tab=statistics",
     "own-timeline": "host:beta&tab=timeline",
     "host": "host:alpha&tab=statistics",
-    "site": "site",
+    "cluster": "cluster",
     "what-if": "host:beta&tab=what+if",
 }
 
@@ -192,7 +192,7 @@ def test_clicking_a_truncated_name_does_not_scroll_its_cell(
     browser: Browser, demo: RunningDemo
 ) -> None:
     with profile(browser, viewport={"width": 1000, "height": 800}) as context:
-        tab = Tab(context, demo.link, "processes?find=supvisors_http&show=site")
+        tab = Tab(context, demo.link, "processes?find=supvisors_http&show=cluster")
         cell = tab.main.get_by_role("gridcell").first
         assert cell.evaluate("(cell) => cell.scrollWidth > cell.clientWidth")
         cell.get_by_role("link").click()
@@ -220,7 +220,7 @@ def test_success_fades_and_failure_stays(context: BrowserContext, demo: RunningD
     tab = Tab(context, demo.link, "settings?show=process:office:printer")
     tab.button("Start").click()
     expect(tab.command_result("Start office:printer")).to_contain_text("failed")
-    tab.go("settings?show=site")
+    tab.go("settings?show=cluster")
     tab.button("Reload rules").click()
     tab.page.get_by_role("alertdialog").get_by_role("button", name="Reload rules").click()
     tab.page.mouse.move(0, 0)
@@ -249,7 +249,7 @@ def test_links_to_former_views_lead_to_their_new_place(
 
 
 def test_a_visitor_may_shut_the_demo_down(context: BrowserContext, demo: RunningDemo) -> None:
-    tab = Tab(context, demo.link, "overview?show=site")
+    tab = Tab(context, demo.link, "overview?show=cluster")
     tab.button("Shut down cluster").click()
     tab.page.keyboard.type("shut down cluster of alpha")
     tab.dialog.get_by_role("button", name="Shut down cluster").click()

@@ -35,7 +35,7 @@ LINKS = {
     "process-statistics": "processes?show=process:shop:database&tab=statistics",
     "host-detail": "hosts?show=host:beta",
     "host-what-if": "hosts?show=host:alpha&tab=what+if",
-    "cluster-detail": "overview?show=site",
+    "cluster-detail": "overview?show=cluster",
     "api": "api",
 }
 CLIPPED_TITLES = """[...document.querySelectorAll(".data-table [role=columnheader]")]

@@ -35,7 +35,7 @@ function ClusterDetail() {
         </>
       }
       about={`data from ${address}`}
-      actions={<ActionBar place="site" actions={clusterActions()} />}
+      actions={<ActionBar place="cluster" actions={clusterActions()} />}
       tabs={{
         Details: (
           <Sheet>

@@ -31,7 +31,7 @@ const MOVED = new Map<string, View>([
 export type View = keyof typeof VIEWS;
 export type Kind = "host" | "application" | "process";
 
-/** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
+/** `show` is "cluster" or KIND:NAME; `span` and `until` are in ms. */
 export type Query = Filter & { name?: string; section?: string; group?: string } & Partial<
     Record<
       "by" | "sort" | "show" | "tab" | "channel" | "on" | "span" | "kind" | "until" | "case" | "of",
