@@ -17,7 +17,8 @@ from supvisors.agent.handlers.health import health_fields, with_member_warnings
 from supvisors.api.table import SPECS
 from supvisors.core import Core
 from supvisors.core.health import PROBLEMS_MAX, PROCESSES_MAX
-from supvisors.core.inputs import ProbeReport, SetAbsence
+from supvisors.core.inputs import MasterRequest, ProbeReport, SetAbsence
+from supvisors.core.messages import Request
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
@@ -104,6 +105,11 @@ def check(outcome: CheckOutcome) -> Step:
     return lambda cluster: checked(cluster, WEB, "gamma", outcome)
 
 
+def stop_copy(host: str) -> Step:
+    request = MasterRequest(1, Request("stop_process", (WEB,), address=host))
+    return lambda cluster: cluster.handle_input("alpha", request)
+
+
 class Case(NamedTuple):
     """The rule of shop:web, what happens, and the result. `repair` makes everything Healthy."""
 
@@ -126,6 +132,43 @@ CASES = {
     ),
     "job completed": Case(
         replace(REQUIRED, wait_exit=True), [report("gamma", S.EXITED, expected=True)], HEALTHY
+    ),
+    "optional process exited with an expected code": Case(
+        OPTIONAL, [report("gamma", S.EXITED, expected=True)], HEALTHY
+    ),
+    "required process exited with an expected code": Case(
+        REQUIRED,
+        [report("gamma", S.EXITED, expected=True)],
+        ("Down", "Down"),
+        ("shop:web is down",),
+        (START,),
+    ),
+    "last process exited with an expected code": Case(
+        REQUIRED, [report("gamma", S.EXITED, expected=True)], HEALTHY, db=ProcessRule()
+    ),
+    "required replica exited with an expected code": Case(
+        REPLICATED,
+        [report("gamma", S.EXITED, expected=True)],
+        ("Degraded", "Degraded"),
+        ("shop:web is down on gamma",),
+        ("Start shop:web on gamma",),
+    ),
+    "optional replica crashed and was stopped": Case(
+        replace(OPTIONAL, single=False), [report("gamma", S.EXITED), stop_copy("gamma")], HEALTHY
+    ),
+    "replica crashed on a drained host": Case(
+        REPLICATED,
+        [ask("drain", "gamma"), report("gamma", S.EXITED)],
+        ("Degraded", "Degraded"),
+        ("shop:web is down on gamma",),
+        ("Undrain gamma", "Start shop:web on gamma"),
+    ),
+    "only replica crashed on a drained host": Case(
+        replace(REPLICATED, addresses=("gamma",)),
+        [ask("drain", "gamma"), report("gamma", S.EXITED)],
+        ("Down", "Down"),
+        ("shop:web is down",),
+        ("Undrain gamma", START),
     ),
     "host drained": Case(MOVING, [ask("drain", "gamma")], HEALTHY),
     "host of a replica drained": Case(REPLICATED, [ask("drain", "gamma")], HEALTHY),
@@ -257,6 +300,66 @@ def test_failed_check_is_a_problem_that_a_restart_repairs() -> None:
     press(cluster, "Restart shop:web on gamma")
     check(CheckOutcome.PASSED)(cluster)
     assert levels(agreed(cluster)) == HEALTHY
+
+
+def labels(fields: dict[str, Any]) -> list[str]:
+    return [each["label"] for problem in fields["problems"] for each in problem["actions"]]
+
+
+def test_application_on_a_switched_off_host_is_not_healthy_without_a_master() -> None:
+    cluster = started(db=OPTIONAL, web=OPTIONAL)
+    lose("beta", "gamma")(cluster)
+    press(cluster, ABSENT)
+    found = agreed(cluster)
+    assert levels(found) == ("Down", "Degraded")
+    assert "shop:web is unreachable on gamma" in [each["title"] for each in found["problems"]]
+
+
+@pytest.mark.parametrize(
+    "step", [ask("disable", WEB), ask("drain", "gamma"), ask("stop_process", DB)]
+)
+def test_restart_is_not_offered_if_the_master_would_reject_it(step: Step) -> None:
+    web = replace(CHECKED, addresses=("gamma",), requires=(":db",))
+    cluster = started(db=replace(ELSEWHERE, required=False), web=web)
+    check(CheckOutcome.LATE)(cluster)
+    step(cluster)
+    cluster.seconds(3)
+    found = agreed(cluster)
+    assert ([each["id"] for each in found["problems"]], labels(found)) == (
+        ["unhealthy:shop:web"],
+        [],
+    )
+
+
+def test_copy_on_a_drained_host_is_not_offered_to_be_kept() -> None:
+    cluster = started(db=ELSEWHERE, web=REQUIRED)
+    ask("drain", "beta")(cluster)
+    report("beta", S.STARTING, S.RUNNING)(cluster)
+    cluster.seconds(3)
+    assert labels(agreed(cluster)) == ["Keep the copy on gamma"]
+
+
+@pytest.mark.parametrize("kept", ["beta", "gamma"])
+def test_either_copy_can_be_kept_while_a_requirement_is_down(kept: str) -> None:
+    web = replace(REQUIRED, requires=(":db",))
+    cluster = started(db=replace(ELSEWHERE, required=False), web=web)
+    for step in (report("beta", S.STARTING, S.RUNNING), ask("stop_process", DB)):
+        step(cluster)
+        cluster.seconds(3)
+    press(cluster, f"Keep the copy on {kept}")
+    assert cluster.where(WEB) == [kept]
+
+
+def test_no_start_is_offered_while_the_cluster_shuts_down() -> None:
+    cluster = ManagedCluster({DB: ELSEWHERE, WEB: OPTIONAL})
+    cluster.execute_all()
+    cluster.report_states(WEB, "gamma", S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.ask_master("shutdown")
+    found = fields_of(cluster.core)
+    assert ([each["title"] for each in found["problems"]], labels(found)) == (
+        ["shop:web is down"],
+        [],
+    )
 
 
 def test_crash_loop_is_degraded_although_the_process_runs() -> None:

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.findings import Action, Finding, ProblemCause
 from supvisors.core.view import ClusterView
 from supvisors.model import (
@@ -157,7 +158,7 @@ def group_problems(view: ClusterView) -> tuple[Problem, ...]:
         else:
             group.append(finding)
     ranked = sorted(groups.values(), key=_severity)
-    may_command = view.master is not None and view.has_quorum
+    may_command = view.master is not None and view.has_quorum and view.supvisors.state not in ENDING
     problems = [_problem(group, may_command) for group in ranked[:PROBLEMS_MAX]]
     problems += [
         Problem("", ProblemCause.OTHER, "", "", "", warnings=_warnings(group))

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from supvisors.agent.handlers import CommandRejectedError, remote
 from supvisors.core.inputs import RemoteQuery
-from tests.agent.handlers.contexts import VIEW, context_for
+from tests.agent.handlers.contexts import VIEW, WEB_1, context_for
 
 
 @pytest.mark.parametrize(
@@ -21,6 +23,12 @@ def test_read_output_reports_a_gap_when_the_process_has_moved(
     )
     expected = {"address": "alpha", "text": "a", "offset": 91, "file": "7@alpha", "more": False}
     assert command.make_result('["a",91,7,false,false]') == expected | {"gap": gap}
+
+
+def test_read_output_stays_with_a_replica_when_an_earlier_host_starts_another() -> None:
+    context = context_for(VIEW, processes=(replace(WEB_1, addresses=("alpha", "beta")),))
+    command = remote.read_output(context, "web:web_1", "", "stdout", "90", 100, "7@beta")
+    assert command.make_input(1) == RemoteQuery(1, "tail", "beta", "web:web_1", "stdout 100 90 7")
 
 
 @pytest.mark.parametrize(

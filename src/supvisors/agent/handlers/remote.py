@@ -47,10 +47,13 @@ def read_output(
     length: int,
     file: str,
 ) -> Deferred:
-    """Return a process's output from `offset` on, with the offset and file for the next call."""
-    name, address = _log_of(context, named, address, channel)
-    _check_length(length, CHUNK_BYTES_MIN)
+    """Return a process's output from `offset` on, with the offset and file for the next call.
+
+    If `address` is empty, stay with the host of `file` for as long as the process runs there.
+    """
     before = _FILE.fullmatch(file)
+    name, address = _log_of(context, named, address, channel, before[2] if before else None)
+    _check_length(length, CHUNK_BYTES_MIN)
     if before is None or not _OFFSET.fullmatch(str(offset)):
         hint = (
             "pass the offset and file from the previous response, or a byte offset without a file"
@@ -116,8 +119,14 @@ def _check_length(length: int, minimum: int) -> None:
         )
 
 
-def _log_of(context: CommandContext, named: str, address: str, channel: str) -> tuple[str, str]:
-    """Validate the parameters that select a log, and return its namespec and host."""
+def _log_of(
+    context: CommandContext, named: str, address: str, channel: str, followed: str | None = None
+) -> tuple[str, str]:
+    """Validate the parameters that select a log, and return its namespec and host.
+
+    Args:
+        followed: the host from which the caller has read the log so far.
+    """
     status = lookup.one_process(context, named)
     name = lookup.name_of(status)
     if channel not in CHANNELS:
@@ -126,6 +135,8 @@ def _log_of(context: CommandContext, named: str, address: str, channel: str) -> 
         )
     if address:
         lookup.check_address(context.addresses, address)
+    elif followed is not None and followed in status.addresses:
+        address = followed
     return name, address or _default_host(context, name, status.addresses)
 
 

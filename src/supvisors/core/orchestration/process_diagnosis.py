@@ -7,7 +7,7 @@ warnings, such as a failover in progress; they only inform the health status and
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
@@ -15,6 +15,7 @@ from supvisors.core.cluster.diagnosis import dead_supervisord, format_duration
 from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.orchestration import explain, remedies
 from supvisors.core.orchestration.progress import is_missing_replica
+from supvisors.core.orchestration.slots import application_of
 from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, Cluster, Outcome, Reason, State
 from supvisors.core.records import CauseKind
 from supvisors.core.rulebook import is_automatic
@@ -27,6 +28,7 @@ from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
 from supvisors.model import (
     FAILED_HEALTH,
     AddressState,
+    ApplicationState,
     ApplicationStatus,
     HealthLevel,
     HealthState,
@@ -49,6 +51,7 @@ _REPAIRS: Final = frozenset(
     }
 )
 _UNWANTED: Final = frozenset({State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED})
+_QUIT: Final = "it has exited with an expected code, but it is required and not a wait_exit job"
 
 
 class SlotViews(Protocol):
@@ -111,16 +114,14 @@ class ProcessDiagnosis:
             commands: the operators' commands that still apply.
             down_hosts: the hosts that are down, except those marked as switched off.
         """
-        failing = {
-            status.application_name: status
-            for status in self._publisher.applications()
-            if status.major_failure or status.minor_failure
-        }
+        applications = {each.application_name: each for each in self._publisher.applications()}
         cluster = self._views.cluster()
         intents = {each.name: each for each in commands if each.kind == "process"}
         unstopped: dict[str, list[str]] = {}
         suspects = self._views.irregular() | self._processes.conflicts
-        suspects.update(each for each in self._processes.unsorted() if _is_suspect(each, failing))
+        suspects.update(
+            each for each in self._processes.unsorted() if _is_suspect(each, applications)
+        )
         for process in in_order(suspects):
             name = process.namespec
             intent = intents.get(name)
@@ -130,28 +131,30 @@ class ProcessDiagnosis:
                 if own is not None and own.wanted == "stopped":
                     unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
             held = intent if intent is not None and intent.wanted in HELD else None
-            yield from _failed_checks(process) if process.failed_checks else ()
+            yield from _failed_checks(cluster, process, outcomes) if process.failed_checks else ()
             down = None
             if process.in_conflict:
-                yield self._conflict(process)
+                yield self._conflict(cluster, process)
             elif process.present:
                 yield from self._running(cluster, process, outcomes, is_held=held is not None)
             else:
-                down = self._outage(cluster, process, outcomes, held, failing.get(process.group))
+                down = self._outage(
+                    cluster, process, outcomes, held, applications.get(process.group)
+                )
             if process.forced and held is None and process.group not in OWN_GROUPS:
                 yield from self._lost(cluster, process, outcomes, down, down_hosts)
             elif down is not None:
                 yield down
         yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
         yield from sorted(self._crash_loops())
-        yield from self._unreachable(down_hosts)
+        yield from self._unreachable()
         yield from self._splits()
 
-    def _unreachable(self, down_hosts: Collection[str]) -> Iterator[Finding]:
+    def _unreachable(self) -> Iterator[Finding]:
         """Yield a finding for each copy whose state is only the last one that its host reported."""
         for address in self._addresses:
             host = address.name
-            if host not in down_hosts or address.state is AddressState.RUNNING:
+            if address.state in (AddressState.RUNNING, AddressState.CHECKING):
                 continue
             reason = f"its state is unknown, because {host} no longer reports it"
             for process in in_order(self._processes.known_to(address)):
@@ -184,31 +187,34 @@ class ProcessDiagnosis:
         process: Process,
         outcomes: Sequence[Outcome],
         held: Intent | None,
-        failing: ApplicationStatus | None,
+        application: ApplicationStatus | None,
     ) -> Finding | None:
-        """Return the finding for a process that runs nowhere, or None if that is intended.
-
-        Args:
-            failing: the status of its application, if that runs and has a failure.
-        """
+        """Return the finding for a process that runs nowhere, or None if that is intended."""
         name = process.namespec
         warning = ""
+        is_running = application is not None and application.state is ApplicationState.RUNNING
         if not outcomes and held is None and self._needs_replicas(process):
             reason = "no host that its rule allows has the program"
             warning = (
                 f"{name} runs nowhere, because {reason}. Hint: see 'supvisors why {name}', and "
                 "correct <addresses> in the rules"
             )
-        elif found := self._down(cluster, process, outcomes, held, failing is not None):
+        elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
             warning = f"{name} is {self._state(process)}: {reason}. Hint: {found[1]}"
+        elif is_running and held is None and any(map(self._has_quit, outcomes)):
+            reason = _QUIT
+            warning = (
+                f"{name} is {self._state(process)}: {reason}. Hint: run 'supvisors start {name}', "
+                "or set wait_exit in its rule if it is a job"
+            )
         elif awaited := self._awaited(process, outcomes):
             reason = self._views.status(cluster, awaited).text
         else:
             return None
         is_required = process.managed and process.rule.required
         if self._processes.rule_of(process.group).operational_status:
-            is_required = failing is not None and failing.major_failure
+            is_required = application is not None and application.major_failure
         actions, obstacle = remedies.for_outage(cluster, process, outcomes, held)
         reason += f". It cannot be started now, because {obstacle}" if obstacle else ""
         last = process.newest.name if process.newest is not None else ""
@@ -225,6 +231,18 @@ class ProcessDiagnosis:
                 "",
             ),
         )
+
+    def _has_quit(self, outcome: Outcome) -> bool:
+        """Return whether a required program that is no job has exited with an expected code.
+
+        Many servers do so when they are killed, and nothing restarts them. The states of the
+        specification, and `operational_status`, do not count this as a failure.
+        """
+        rule = outcome.slot.rule
+        application = self._processes.rule_of(application_of(outcome.slot.namespec))
+        is_server = rule.required and rule.start_sequence > 0 and not rule.wait_exit
+        has_exited = outcome.status.reason is Reason.COMPLETED
+        return has_exited and is_server and not application.operational_status
 
     def _awaited(self, process: Process, outcomes: Sequence[Outcome]) -> Outcome | None:
         """Return the outcome of a process that has failed and is about to be started again.
@@ -309,7 +327,7 @@ class ProcessDiagnosis:
     def _is_in_progress(self, outcomes: Sequence[Outcome]) -> bool:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
 
-    def _conflict(self, process: Process) -> Finding:
+    def _conflict(self, cluster: Cluster, process: Process) -> Finding:
         """Return the finding that a process runs on more hosts than its rule allows."""
         awake = process.awake
         # in the order that conciliation uses
@@ -331,7 +349,7 @@ class ProcessDiagnosis:
             f"its rule allows only one copy. The oldest runs on {oldest.name}, and the newest on "
             f"{newest.name}, for {age}"
         )
-        keep = [remedies.keep(process.namespec, each.name) for each in awake]
+        keep = remedies.for_conflict(cluster, process)
         return _about(process, ProblemCause.CONFLICT, f"runs on {where}", warning, reason, "", keep)
 
     def _running(
@@ -346,23 +364,31 @@ class ProcessDiagnosis:
                 cause = ProblemCause.STOP_OVERDUE
                 where = outcome.status.subject
                 yield _about(process, cause, "does not stop", warning, status.text, where)
-        if is_held or (process.managed and process.rule.single):
-            return
+        if not is_held and not (process.managed and process.rule.single):
+            yield from self._missing_copies(cluster, process, outcomes)
+
+    def _missing_copies(
+        self, cluster: Cluster, process: Process, outcomes: Sequence[Outcome]
+    ) -> Iterator[Finding]:
+        """Yield a finding for each host on which a copy has failed, or should run and does not."""
+        name = process.namespec
         by_host = {outcome.slot.replica: outcome for outcome in outcomes}
         for address in self._addresses.of(process.absent):
-            if address.state is not AddressState.RUNNING:
-                continue
             info = process.infos[address]
             where = address.name
             replica = by_host.get(where)
+            is_stopped = process.managed and replica is not None and _is_left_stopped(replica)
+            if address.state is not AddressState.RUNNING or is_stopped:
+                continue
             fix = f"to start it, run 'supvisors start {name} --address {where}'"
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
                 since = format_duration(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
                 reason = history.why(info)
                 warning = f"{name} is {state}: {reason}. Hint: {fix}"
-            elif replica is not None and _is_lacking(cluster, replica):
-                reason = self._views.status(cluster, replica).text
+            elif replica is not None and self._is_lacking(cluster, replica):
+                status = self._views.status(cluster, replica)
+                reason = _QUIT if self._has_quit(replica) else status.text
                 warning = (
                     f"{name} is not running on {where}, although its rule requires a copy there: "
                     f"{reason}. Hint: {fix}"
@@ -372,6 +398,11 @@ class ProcessDiagnosis:
             actions = remedies.for_copy(cluster, process, where, replica)
             cause = ProblemCause.PROCESS_FAILED
             yield _about(process, cause, "is down", warning, reason, where, actions)
+
+    def _is_lacking(self, cluster: Cluster, outcome: Outcome) -> bool:
+        """Return whether a replica is missing on a host that is not drained."""
+        is_missing = is_missing_replica(outcome) or self._has_quit(outcome)
+        return is_missing and cluster.host(outcome.slot.replica).drain is None
 
     def _needs_replicas(self, process: Process) -> bool:
         """Return whether the rules start a program automatically on each allowed host."""
@@ -457,21 +488,24 @@ class ProcessDiagnosis:
         return (self._clock.wall_ns - timestamp_ns) / NS_PER_S + address.ahead_ms / 1000
 
 
-def _is_suspect(process: Process, failing: Collection[str]) -> bool:
+def _is_suspect(process: Process, applications: Mapping[str, ApplicationStatus]) -> bool:
     """Return whether the hosts' reports on a process may lead to a finding.
 
     This is called for every process, so it must stay much cheaper than the diagnosis itself.
-
-    Args:
-        failing: the applications that run and have a failure.
     """
     if process.failed_checks or process.forced:
         return True
     is_single = process.managed and process.rule.single
     if process.present:
         return not is_single and bool(process.absent)
-    is_fatal = process.status is not None and process.status.state is ProcessState.FATAL
-    return is_fatal or (process.managed and (not is_single or process.group in failing))
+    state = process.status.state if process.status is not None else None
+    if state is ProcessState.FATAL or (state is ProcessState.EXITED and process.rule.required):
+        return True
+    return process.managed and (not is_single or _has_failure(applications.get(process.group)))
+
+
+def _has_failure(application: ApplicationStatus | None) -> bool:
+    return application is not None and (application.major_failure or application.minor_failure)
 
 
 def _about(
@@ -505,7 +539,9 @@ def _lost_with(process: Process, outcomes: Sequence[Outcome], down_hosts: Collec
     return ""
 
 
-def _failed_checks(process: Process) -> Iterator[Finding]:
+def _failed_checks(
+    cluster: Cluster, process: Process, outcomes: Sequence[Outcome]
+) -> Iterator[Finding]:
     """Yield a finding for each host on which a process is LATE or UNHEALTHY."""
     name = process.namespec
     for address, health in sorted(process.health.items()):
@@ -520,7 +556,7 @@ def _failed_checks(process: Process) -> Iterator[Finding]:
         is_late = health.state is HealthState.LATE
         title = "is not ready" if is_late else "is unhealthy"
         why = "it did not become ready in time" if is_late else "it fails its health check"
-        restart = remedies.restart(process, address)
+        restart = remedies.for_failed_check(cluster, process, address.name, outcomes)
         cause = ProblemCause.UNHEALTHY
         yield _about(process, cause, title, warning, why + reason, address.name, restart)
 
@@ -530,13 +566,11 @@ def _has_crashed(info: ProcessInfo) -> bool:
     return info.state is ProcessState.EXITED and not info.expected and not info.again
 
 
-def _is_lacking(cluster: Cluster, outcome: Outcome) -> bool:
-    """Return whether a replica is missing, except for an optional one that an operator stopped."""
-    host = cluster.host(outcome.slot.replica)
+def _is_left_stopped(outcome: Outcome) -> bool:
+    """Return whether an operator has stopped a replica that is not required."""
     status = outcome.status
     is_stopped = status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)
-    is_intended = is_stopped and status.reason is Reason.NONE and not outcome.slot.rule.required
-    return is_missing_replica(outcome) and host.drain is None and not is_intended
+    return is_stopped and status.reason is Reason.NONE and not outcome.slot.rule.required
 
 
 def _still_running(why: str, copies: Sequence[str]) -> str:

@@ -12,10 +12,8 @@ from supvisors.core.findings import Action, action
 from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.placement import obstacle
-from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent
-from supvisors.model import AddressState
 from supvisors.patterns import OWN_GROUPS
 
 #: In these states a program starts by itself as soon as it can.
@@ -24,17 +22,26 @@ _WAITING: Final = IN_PROGRESS | {State.BLOCKED, State.ABSENT, State.UNSCHEDULABL
 _MAY_RUN: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
 
 
-def keep(name: str, host: str) -> Action:
-    """Return the command that resolves a conflict in favour of the copy on `host`."""
-    return action(f"Keep the copy on {host}", "keep_copy", namespec=name, address=host)
+def for_conflict(cluster: Cluster, process: Process) -> list[Action]:
+    """Return a command for each copy in whose favour a conflict can be resolved."""
+    return [
+        action(f"Keep the copy on {host}", "keep_copy", namespec=process.namespec, address=host)
+        for host in (address.name for address in process.awake)
+        if _is_open(cluster, host)
+    ]
 
 
-def restart(process: Process, address: Address) -> list[Action]:
-    """Return the command that restarts a process on a host, if that host reports."""
+def for_failed_check(
+    cluster: Cluster, process: Process, host: str, outcomes: Sequence[Outcome]
+) -> list[Action]:
+    """Return the command that restarts a process on a host, if it could start there again."""
     name = process.namespec
-    label = f"Restart {name} on {address.name}"
-    found = action(label, "restart_on_host", namespec=name, address=address.name)
-    return [found] if address.state is AddressState.RUNNING else []
+    slots = (each.slot for each in outcomes if each.slot.replica in ("", host))
+    if not _is_open(cluster, host) or any(
+        slot.desired.is_disabled or _missing_entry(slot) for slot in slots
+    ):
+        return []
+    return [action(f"Restart {name} on {host}", "restart_on_host", namespec=name, address=host)]
 
 
 def for_copy(
@@ -44,6 +51,8 @@ def for_copy(
     name = process.namespec
     if process.group in OWN_GROUPS or not cluster.host(host).accepts_starts:
         return []
+    if cluster.host(host).drain is not None:
+        return [_undrain(host)]
     if process.managed and (
         outcome is None
         or not _needs_start(outcome)
@@ -67,8 +76,7 @@ def for_outage(
         return [action(f"Enable {name}", "enable", namespec=name)], ""
     start = action(f"Start {name}", "start_process", namespec=name)
     if not process.managed:
-        hosts = (cluster.host(address.name) for address in process.infos)
-        fits = any(host.accepts_starts and host.drain is None for host in hosts)
+        fits = any(_is_open(cluster, address.name) for address in process.infos)
         return [start] if fits and process.group not in OWN_GROUPS else [], ""
     if any(each.status.reason is Reason.HALTED for each in outcomes):
         return [action(f"Start {process.group}", "start_application", name=process.group)], ""
@@ -83,12 +91,21 @@ def for_outage(
         if each.status.state is State.UNSCHEDULABLE or each.status.reason is Reason.HOST_DRAINED
     ]
     undrain = [
-        action(f"Undrain {host}", "undrain", name=host)
+        _undrain(host)
         for slot in (*idle, *unplaced)
         for host in slot.candidates
         if cluster.host(host).drain is not None and cluster.host(host).accepts_starts
     ]
     return undrain, explain.no_host(cluster, idle[0]) if idle else ""
+
+
+def _undrain(host: str) -> Action:
+    return action(f"Undrain {host}", "undrain", name=host)
+
+
+def _is_open(cluster: Cluster, host: str) -> bool:
+    """Return whether an operator's command may place a program on a host."""
+    return cluster.host(host).accepts_starts and cluster.host(host).drain is None
 
 
 def _needs_start(outcome: Outcome) -> bool:
@@ -105,4 +122,5 @@ def _missing_entry(slot: Slot) -> str:
 
 
 def _fits(cluster: Cluster, slot: Slot) -> bool:
-    return any(obstacle(cluster, slot, host) is None for host in slot.candidates)
+    hosts = (host for host in slot.candidates if _is_open(cluster, host))
+    return any(obstacle(cluster, slot, host) is None for host in hosts)

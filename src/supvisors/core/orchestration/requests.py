@@ -646,7 +646,9 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
         return False
     is_restarted = desired.restart.timestamp == timestamp
     if run is not None and run.is_active:
-        return is_restarted or (desired.move.timestamp == timestamp and is_moved_away(slot, run))
+        is_moved = desired.move.timestamp == timestamp and is_moved_away(slot, run)
+        is_kept = any(e.is_active and e.address == desired.move.address for e in slot.live_runs)
+        return is_restarted or (is_moved and not is_kept)
     is_done = slot.rule.wait_exit and run is not None and run.phase is Phase.COMPLETED
     return desired.start.timestamp == timestamp and (is_restarted or not is_done)
 
