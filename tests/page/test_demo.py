@@ -239,10 +239,14 @@ def test_a_view_from_another_build_is_not_run(context: BrowserContext, demo: Run
     expect(tab.main).to_contain_text("shop")
 
 
-def test_links_to_former_views_lead_to_their_new_place(
+def test_links_to_former_views_lead_to_one_of_the_five_tabs(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
     tab = Tab(context, demo.link)
+    tabs = tab.header.get_by_role("navigation").get_by_role("link")
+    expect(tabs).to_have_text(["Overview", "Hosts", "Applications", "Processes", "Timeline"])
+    icon = tab.page.locator("link[rel=icon]").evaluate("(link) => link.href")
+    assert context.request.get(icon).headers["content-type"].startswith("image/svg+xml")
     for link, title in (("plans", "Timeline"), ("conflicts", "Overview"), ("what-if", "Hosts")):
         tab.go(link)
         expect(tab.header.locator("[aria-current=page]")).to_have_text(title)

@@ -94,6 +94,32 @@ def test_rows_stay_under_the_pointer_and_actions_keep_their_target(
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("http.*"))
 
 
+def test_filter_and_repair_follow_the_problems_that_the_server_reports(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    token, record = new_token("carol", Role.OPERATE, 0)
+    TokenStore(str(agent.directory)).add(record)
+    lost = {"namespec": "app3:p307", "has_moved": False, "address": "host7", "reason": "unknown"}
+    enable = {"label": "Enable it", "command": "enable", "params": {"namespec": "app3:p307"}}
+    down = problem("host7 is down") | {"processes": [lost]}
+    before = agent.summary
+    agent.report(
+        application_health={"app3": "Degraded", "app4": "Down", "app5": "Healthy"},
+        problems=[down | {"actions": [enable]}],
+    )
+    tab = Tab(context, f"{agent.caller.url}/#token={token}", "overview")
+    tab.button("Enable it").click()
+    expect(tab.dialog.get_by_role("button", name="Enable it")).to_be_enabled()
+    agent.report(problems=[down])
+    expect(tab.dialog).to_contain_text("Unavailable: this action no longer applies")
+    tab.keys("Escape")
+    tab.main.get_by_role("link", name="1 of 3 applications healthy").click()
+    expect(tab.main).to_contain_text("2 of 100")
+    tab.go("processes?wrong=1")
+    expect(tab.grid("Processes").get_by_role("link")).to_have_text(["app3:p307"])
+    agent.report(application_health=before.application_health, problems=before.problems)
+
+
 def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
     plan = {
         "plan_id": "alpha#1",
@@ -265,3 +291,16 @@ def test_health_is_shown_from_the_snapshot_and_from_later_messages(context: Brow
         expect(tab.row("app0:p0")).to_contain_text("RUNNING (waiting)")
         agent.publish(Publish(late.cleared()))
         expect(tab.row("app0:p0")).not_to_contain_text(re.compile("waiting|no answer"))
+
+
+def test_map_shows_a_program_of_supvisors_only_if_it_has_failed(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    own = replace(status_of(0, FATAL), application_name="supvisors_http", process_name="http")
+    agent.publish(Publish(own))
+    tab = Tab(context, agent.caller, "overview?by=application")
+    shown = tab.main.get_by_role("group", name="Map").get_by_role("link", name="supvisors_http")
+    expect(shown.first).to_be_visible()
+    agent.publish(Publish(replace(own, state=RUNNING, addresses=("alpha",))))
+    expect(shown).to_have_count(0)
+    agent.publish(Publish(own, gone=True))

@@ -173,6 +173,10 @@ def test_first_screen_explains_a_lost_host_and_buttons_repair_it(
         tab.keys("ArrowDown", "Enter")
         expect(tab.page).to_have_url(re.compile("show=process:ntp:ntp"))
 
+        tab.go("applications")
+        day = re.compile(r"Last 24 hours: .*degraded .*healthy .*no data for 23 h")
+        expect(tab.row("shop").get_by_role("img", name=day)).to_be_visible()
+
 
 @pytest.mark.long("live-long")
 @pytest.mark.needs("chromium", "npm")

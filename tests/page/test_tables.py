@@ -36,6 +36,8 @@ def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> No
     for name in ("shop:web_9", "shop:web_10"):
         tab.main.get_by_label(f"Select {name}").click()
     assert tab.inspect("tables-1") == []
+    colour = "(button) => getComputedStyle(button).color"
+    assert len({tab.button(f"{v} selected").evaluate(colour) for v in ("Restart", "Stop")}) == 2
     tab.button("Stop selected").click()
     tab.button("Stop 2 processes").click()
     expect(tab.dialog).to_contain_text("2 done")

@@ -9,9 +9,10 @@ import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
-from playwright.sync_api import BrowserContext, Locator, expect
+from playwright.sync_api import BrowserContext, Locator, Position, expect
 
 from supvisors.api.roles import Role
 from tests.live.harness import wait_for
@@ -28,6 +29,8 @@ NAMES = {
     "שלום🚀&x=?+": "שלום🚀&x=?+",
     "__proto__": "__proto__",
 }
+#: The middle of a long name may be cut off by its cell.
+START: Position = {"x": 5, "y": 5}
 PROGRAMS = """
 [program:echo]
 command = tail -f -s 0.05 %(here)s/input
@@ -66,7 +69,7 @@ def test_hostile_names_are_escaped_and_actions_still_work(
 ) -> None:
     tab = Tab(context, host.alice, "processes")
     for name, shown in NAMES.items():
-        tab.main.get_by_role("link", name=f"{shown}:{shown}").click()
+        tab.main.get_by_role("link", name=f"{shown}:{shown}").click(position=START)
         expect(tab.detail.get_by_role("heading")).to_contain_text(shown)
         tab.button("Stop").click()
         tab.button(f"Stop {shown}:{shown}").click()
@@ -77,6 +80,11 @@ def test_hostile_names_are_escaped_and_actions_still_work(
         expect(tab.detail).to_contain_text("<img src=x>")
         assert "\u202e" not in tab.page.inner_text("body")
         assert not tab.page.locator("body script, body img").count()
+    for name, shown in (*NAMES.items(), ("constructor", "constructor")):
+        for link in ("application?name={}", "logs?of={0}:{0}"):
+            tab.go(link.format(quote(name)))
+            expect(tab.main.locator("bdi").first).to_contain_text(shown)
+            assert "\u202e" not in tab.page.inner_text("body")
 
 
 def test_log_viewer_shows_colours_levels_and_json_of_merged_processes(
@@ -198,6 +206,46 @@ def test_log_rotation_and_deletion_are_shown(context: BrowserContext, host: Host
     expect(lines).to_contain_text(["No such file", "output may be missing", "third"])
 
 
+@pytest.mark.long("live-long")
+def test_no_line_is_lost_or_repeated_across_rotations_and_a_restart_of_the_server(
+    context: BrowserContext, tmp_path: Path
+) -> None:
+    with hosted(tmp_path) as host:
+        (host.supervisord.directory / "input").touch()
+        rotation = "stdout_logfile_maxbytes = 5KB\nstdout_logfile_backups = 50\nstartsecs"
+        host.write(PROGRAMS.replace("startsecs", rotation, 1))
+        host.start()
+        tab, log = tail(context, host)
+        lines = [f"line {number} €" for number in range(6000)]
+        for first in range(0, len(lines), 500):
+            if first == 2000:
+                host.kill()
+            write_log(host, "".join(f"{each}\n" for each in lines[first : first + 500]).encode())
+            wait_for(lambda end=lines[first + 499]: end in logged(host), every_s=0.1)  # type: ignore[misc]
+        expect(log).to_contain_text(lines[-1])
+        with tab.page.expect_download() as download:
+            tab.button("Download").click()
+        shown = [row.partition(" | ")[2] for row in download.value.path().read_text().splitlines()]
+        assert shown.count("[the log was rotated]") > 5
+        assert [each for each in shown if not each.startswith("[")] == lines
+
+
+def logged(host: Host) -> str:
+    files = host.supervisord.directory.glob("echo.log*")
+    return "".join(each.read_text(errors="replace") for each in files)
+
+
+def test_chart_has_data_when_it_opens_and_names_the_selected_point(
+    context: BrowserContext, host: Host
+) -> None:
+    tab = Tab(context, host.alice, "hosts?show=host:alpha&tab=statistics")
+    expect(tab.detail).to_contain_text("Load average")
+    chart = tab.detail.get_by_role("group", name="Memory in the last ten minutes")
+    expect(chart.locator(".u-axis")).to_have_count(2)
+    chart.press("ArrowLeft")
+    expect(chart).to_have_text(re.compile(r"\d\d:\d\d:\d\d: \d+ %"))
+
+
 def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host: Host) -> None:
     tab = Tab(context, f"{host.anonymous.url}/#/processes?find=echo")
     expect(tab.main).to_contain_text("This server requires you to sign in")
@@ -212,6 +260,9 @@ def test_ui_shows_no_cluster_data_without_a_token(context: BrowserContext, host:
     routes.page.get_by_text("GET /api/v1/me", exact=True).click()
     routes.button("Send request").click()
     expect(routes.main).to_contain_text('"bob"')
+    routes.page.get_by_text("POST /api/v1/processes/{namespec}/stop", exact=True).click()
+    expect(routes.main).to_contain_text("requires the role operate, but you have view")
+    expect(routes.page.get_by_role("button", name="Send request", disabled=True)).to_have_count(1)
     routes.page.close()
     host.tokens.remove("bob")
     expect(tab.main).to_contain_text("This server requires you to sign in")
@@ -234,6 +285,8 @@ def test_api_reference_confirms_changes_and_reads_streams(
     stream.get_by_role("button", name="Send request").click()
     expect(stream).to_contain_text("event: snapshot")
     stop = route("Processes", "POST /api/v1/processes/{namespec}/stop")
+    stop.get_by_label("namespec").fill("..")  # the browser would send this to another route
+    expect(stop.locator("input:invalid")).to_have_count(1)
     stop.get_by_label("namespec").fill("echo:echo")
     stop.get_by_label("wait").select_option("true")
     stop.get_by_role("button", name="Send request").click()

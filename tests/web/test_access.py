@@ -145,7 +145,11 @@ def test_cross_site_requests_may_only_navigate_to_the_web_ui(host: Host) -> None
     cross = {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "navigate"}
     page = host.anonymous.get("/", **cross)
     assert page.status == 200
-    assert "require-trusted-types-for 'script'" in page.headers["content-security-policy"]
+    assert page.headers["content-security-policy"] == (
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
+        "img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+        "require-trusted-types-for 'script'"
+    )
     host.anonymous.get("status", **cross).assert_error(403, "cross-site", host.alice.url)
     host.anonymous.get("/", **cross | {"Sec_Fetch_Mode": "no-cors"}).assert_error(403)
 

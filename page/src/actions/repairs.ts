@@ -28,7 +28,7 @@ function confirmationOf(command: string, params: Params): Confirmation {
       return { consequence: `Programs may start on ${name} again, including those that wait.` };
     case "absent":
       return {
-        consequence: `The quorum no longer counts ${name}. Do this only if the host is really switched off. The mark is removed when it returns.`,
+        consequence: `The quorum no longer counts ${name}, but a quorum that is already lost is not restored. Do this only if the host is really switched off. The mark is removed when it returns.`,
         phrase: `${name}`,
       };
   }

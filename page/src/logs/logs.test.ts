@@ -53,15 +53,22 @@ test("a later change of style does not affect earlier text", () => {
   expect(lines[0]?.runs.map(({ style }) => style?.decorations)).toEqual([[], ["bold"], []]);
 });
 
-test.each(["38", "38;5", "38;5;999", "48;5;256", "38;2;1", "38;2;999;0;0", "7", ";", "9".repeat(64)])(
-  "the malformed or unusual colour %s gives a valid colour or none",
-  (code) => {
-    const [line] = logs(`\x1b[4m\x1b[${code}mx\n`).buffer.lines;
-    expect(line?.text).toBe("x");
-    for (const { style } of line?.runs ?? [])
-      expect(JSON.stringify(style ? coloursOf(style) : {})).not.toMatch(/NaN|undefined|\d{4}|999/);
-  },
-);
+test.each([
+  "38",
+  "38;5",
+  "38;5;999",
+  "48;5;256",
+  "38;2;1",
+  "38;2;999;0;0",
+  "7",
+  ";",
+  "9".repeat(64),
+])("the malformed or unusual colour %s gives a valid colour or none", (code) => {
+  const [line] = logs(`\x1b[4m\x1b[${code}mx\n`).buffer.lines;
+  expect(line?.text).toBe("x");
+  for (const { style } of line?.runs ?? [])
+    expect(JSON.stringify(style ? coloursOf(style) : {})).not.toMatch(/NaN|undefined|\d{4}|999/);
+});
 
 test("an unterminated escape sequence hides no output", () => {
   expect(logs("\x1b]0;one\n", "\x1b[\ntwo\n").texts()).toEqual(["\x1b]0;one", "\x1b[", "two"]);

@@ -29,6 +29,11 @@ export const intents = computed(
   () => new Map(clusterSummary.value.intents.map((each) => [`${each.kind} ${each.name}`, each])),
 );
 
+/** The health status by application. Unlike an object, a map has no key such as "constructor". */
+export const applicationHealth = computed(
+  () => new Map(Object.entries(clusterSummary.value.application_health)),
+);
+
 const healthOf = (body: ProcessBody) =>
   worstHealth(body.statename, health.get(namespecOf({ body })));
 
@@ -132,6 +137,11 @@ const problems = computed(() => {
 /** The names that match the "Only problems" filter. */
 export const namesWithProblems = computed(() => {
   const names = [...problems.value.keys()];
+  // Some problems have no warning, such as a process on an unreachable host.
+  for (const problem of clusterSummary.value.problems)
+    for (const { namespec, has_moved } of problem.processes) if (!has_moved) names.push(namespec);
+  for (const [name, status] of applicationHealth.value)
+    if (status === "Degraded" || status === "Down") names.push(name);
   return new Set([...names, ...names.map((name) => name.split(":")[0])]);
 });
 

@@ -23,6 +23,9 @@ import "./ApiReference.css";
 /** A response is read up to this length, because a stream never ends. */
 const RESPONSE_CHARS_MAX = 200_000;
 
+/** A browser resolves "." and ".." in a URL, which would send the request to another route. */
+const PATH_SEGMENT = "(?!\\.\\.?$).*";
+
 interface Reply {
   status: string;
   tone: Tone;
@@ -88,7 +91,11 @@ function Input({ field, set }: { field: Field; set: (value: string) => void }) {
       ) : schema.type === "integer" ? (
         <input {...props} type="number" placeholder={`${schema.default ?? ""}`} />
       ) : (
-        <input {...text} placeholder={`${schema.default ?? ""}`} />
+        <input
+          {...text}
+          placeholder={`${schema.default ?? ""}`}
+          pattern={field.in === "path" ? PATH_SEGMENT : undefined}
+        />
       )}
       <small>
         <Markup text={description} />

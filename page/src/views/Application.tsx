@@ -17,11 +17,12 @@ import {
 import { Answered, Name, State } from "../components/text";
 import { WhatIf } from "../components/WhatIf";
 import { RuleText, Sheet } from "../detail/Panel";
-import { applications, clusterSummary, processes, revision, rulesDigest } from "../state/cluster";
+import { applications, processes, revision, rulesDigest } from "../state/cluster";
 import { pluralize } from "../state/format";
 import { buildGraph, type GraphNode, inStartOrder } from "../state/graph";
 import { useQuery } from "../state/query";
 import { linkTo, linkWith, query } from "../state/route";
+import { applicationHealth } from "../state/summary";
 import { Failure } from "./Applications";
 import { ProcessState, placesText, useProcessNames } from "./Processes";
 import { OwnTimeline } from "./Timeline";
@@ -153,7 +154,7 @@ function OneApplication({ name }: { name: string }) {
             </a>
           </div>
           <p class="application-status">
-            <HealthBadge status={clusterSummary.value.application_health[name]} />
+            <HealthBadge status={applicationHealth.value.get(name)} />
             <span class="neutral">
               <State name={body?.statename ?? "removed"} />
             </span>

@@ -12,7 +12,7 @@ import { Name, State } from "../components/text";
 import { applications, clusterSummary } from "../state/cluster";
 import { copiesIn, managed, members } from "../state/copies";
 import { query } from "../state/route";
-import { failureText, filteredNames, processCounts } from "../state/summary";
+import { applicationHealth, failureText, filteredNames, processCounts } from "../state/summary";
 import { hostsOf, processMeter } from "../state/usage";
 
 const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
@@ -44,7 +44,7 @@ export function planText(name: string): string {
 
 const WORST_FIRST = ["Down", "Degraded", "Progressing", "Healthy"];
 
-const healthOf = (name: string) => clusterSummary.value.application_health[name];
+const healthOf = (name: string) => applicationHealth.value.get(name);
 const processesOf = (name: string) => members.value.get(name) ?? [];
 
 const TABLE: TableSpec = {

@@ -73,13 +73,18 @@ function Affected({ problem }: { problem: ClusterProblem }) {
 }
 
 /** A list that is in use, and a dialog, keep showing a problem that has ended. */
-const endedReason = (id: string) =>
-  !clusterSummary.value.problems.some((each) => each.id === id) && "this problem has ended";
+function endedReason(id: string, { command, label }: Action): string | false {
+  const problem = clusterSummary.value.problems.find((each) => each.id === id);
+  if (!problem) return "this problem has ended";
+  // The strategies for all conflicts are not among the actions that the server offers.
+  const isOffered = command === "conciliate" || problem.actions.some((e) => e.label === label);
+  return !isOffered && "this action no longer applies";
+}
 
 type Ask = (request: { id: string; action: Action }) => void;
 
 function Buttons({ id, actions, ask }: { id: string; actions: Action[]; ask: Ask }) {
-  const reasons = actions.map((action) => disabledReason(action, endedReason(id)));
+  const reasons = actions.map((action) => disabledReason(action, endedReason(id, action)));
   const reason = reasons.find(Boolean);
   return actions.length ? (
     <>
@@ -190,7 +195,7 @@ export function Problems() {
       {asked && (
         <ActionDialog
           action={asked.action}
-          off={disabledReason(asked.action, endedReason(asked.id))}
+          off={disabledReason(asked.action, endedReason(asked.id, asked.action))}
           end={(action) => {
             ask(null);
             // No view has this place, so the result appears in the footer and outlasts the problem.
