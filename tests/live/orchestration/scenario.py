@@ -137,6 +137,7 @@ class Scenario:
         names: Sequence[str] = THREE_HOSTS,
         application_sequence: int = 1,
         synchro_timeout_s: int = int(TIMEOUT_S),
+        inactivity_ticks: int = 3,
         namespaces: bool = False,
         plugin: str = "slow_spawn",
         options: str = "",
@@ -146,6 +147,7 @@ class Scenario:
         Args:
             application_sequence: the start sequence of all applications.
             synchro_timeout_s: long by default, so that a slow boot does not change the placement.
+            inactivity_ticks: the option of that name, which determines when a host counts as lost.
             namespaces: give each host a network namespace, which `disconnect` requires.
             plugin: the module of this directory that every supervisord loads.
             options: further lines of `[supvisors]`.
@@ -165,7 +167,7 @@ class Scenario:
             sections += f"[group:{application}]\nprograms = {','.join(p.name for p in members)}\n"
             sections += "".join(program.section(self._directory) for program in members)
         options += (
-            f"\ninactivity_ticks = 3\nsynchro_timeout = {synchro_timeout_s}\n"
+            f"\ninactivity_ticks = {inactivity_ticks}\nsynchro_timeout = {synchro_timeout_s}\n"
             "rules_file = %(here)s/rules.xml"
         )
         if namespaces:

@@ -47,7 +47,8 @@ def test_init_job_is_not_repeated_after_reboot_and_agent_restarts(scenario: Scen
 
 
 def test_stop_while_agent_is_down_survives_reboot(scenario: Scenario) -> None:
-    scenario.start(Program("shop:web", "gamma,beta"))
+    # Only the rebooting host knows of the stop, so it must return before it counts as lost.
+    scenario.start(Program("shop:web", "gamma,beta"), inactivity_ticks=60)
     host = scenario.wait_running("shop:web")
     scenario.stop_agents(host)
     scenario.supervisor(host).stopProcess("shop:web")
