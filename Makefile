@@ -65,8 +65,8 @@ setup-java:
 	@sh $(SETUP) java && { test -d clients/java/target || { \
 	  echo "setup: building the Java client"; $(MVN) verify -DskipTests >/dev/null 2>&1; }; } || true
 
-test: setup  ## run all the test-* parts that this machine allows; ARGS="-k reload" goes to pytest
-	@$(TEST) $(ARGS)
+test: setup  ## run all parts except test-extended; ARGS="-k reload" selects tests from all parts
+	@$(TEST) $(or $(ARGS),--omit extended)
 
 test-python: setup-python  ## run most tests that need only Python, including those with real supervisords
 	@$(TEST) --part python $(ARGS)
@@ -145,13 +145,15 @@ events-long: $(DEV)  ## send 200,000 events to slow clients, with 100 restarts a
 
 soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (35 minutes)
 	@sh $(SETUP) go
+	@sh $(SETUP) java
+	@sh $(SETUP) cpp
 	@sh $(SETUP) zmq41
 	@sh $(SETUP) http
 	SUPVISORS_SOAK=1 $(BIN)/pytest -rP tests/soak tests/live/test_synchronised.py \
 	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py \
 	  tests/sim/test_self_fence.py tests/live/orchestration/test_self_fence.py \
 	  tests/golden/test_exploration.py tests/sim/test_replacement.py tests/sim/test_seeds.py \
-	  tests/sim/test_reload.py tests/sim/test_clones.py $(ARGS)
+	  tests/sim/test_reload.py tests/sim/test_clones.py tests/clients/test_three_live.py $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)

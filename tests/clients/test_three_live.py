@@ -345,6 +345,7 @@ def be_killed_in_a_flow(source: Source, followers: Followers) -> None:
     assert new(lost, followers) == [[], [], []]
 
 
+@pytest.mark.long("soak")
 def test_paused_and_killed_clients_receive_or_report_as_lost_every_event_of_a_flood(
     source: Source, directory: Path, make: Make
 ) -> None:

@@ -87,7 +87,7 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
     done = run("status", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     lines = [" ".join(line.split()) for line in done.stdout.splitlines()]
-    assert lines[0] == "Supvisors OPERATION master alpha"
+    assert lines[0] == "Supvisors Healthy OPERATION master alpha"
     address = next(line for line in lines if line.startswith("alpha "))
     assert address.startswith("alpha RUNNING 0 % ")
     assert address.endswith(" s ago master")

@@ -27,27 +27,45 @@ AXE = ROOT / "page/node_modules/axe-core/axe.min.js"
 
 PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools", "extended")
 
-#: The longest scenarios. They need only Python too, but form the part "extended", so that
-#: `make test-python` stays within 8 minutes on 2 cores.
+#: The longest scenarios. They need only Python too, but form the part "extended", which
+#: `make test` omits so that it stays within 18 minutes on 2 cores.
 EXTENDED_FILES = frozenset(
     ROOT / "tests" / name
     for name in (
         "chaos/test_recorder.py",
+        "contract/test_extremes.py",
         "contract/test_nats_engine.py",
         "docs/test_many_hosts.py",
-        "docs/test_pages.py",
+        "live/orchestration/test_power_cuts.py",
+        "live/orchestration/test_reboots.py",
+        "live/test_agent_killed.py",
         "live/test_agent_program.py",
         "live/test_agent_respawn.py",
+        "live/test_causes.py",
+        "live/test_cluster_fences.py",
+        "live/test_cluster_frozen.py",
         "live/test_cluster_history.py",
+        "live/test_cluster_leaving.py",
         "live/test_cluster_liveness.py",
-        "live/test_control_reload.py",
+        "live/test_configuration_errors.py",
         "live/test_control_edge_cases.py",
+        "live/test_control_groups.py",
+        "live/test_control_intents.py",
+        "live/test_control_operators.py",
+        "live/test_control_reload.py",
+        "live/test_control_shutdown.py",
+        "live/test_control_warnings.py",
         "live/test_demo.py",
+        "live/test_event_clients.py",
         "live/test_fleet.py",
-        "live/test_nats.py",
         "live/test_large_mesh.py",
+        "live/test_latency.py",
         "live/test_members.py",
+        "live/test_nats.py",
         "live/test_orphans_cluster.py",
+        "live/test_orphans_host.py",
+        "live/test_own_agent.py",
+        "live/test_plugin_facts.py",
         "live/test_roster.py",
         "live/test_synchronised.py",
         "live/test_tap.py",
