@@ -152,12 +152,12 @@ def test_ui_handles_a_removed_group_and_the_loss_of_the_master(
     context: BrowserContext, shop: Shop
 ) -> None:
     tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
-    tab.button("Start").click()
+    tab.button("Disable").click()
     for host in shop.supervisords.values():
         host.rpc().supervisor.stopProcessGroup("tool")
         host.rpc().supervisor.removeProcessGroup("tool")
     expect(tab.detail).to_contain_text("no host has this process")
-    expect(tab.button("Start tool:idle")).to_be_disabled()
+    expect(tab.button("Disable tool:idle")).to_be_disabled()
     shop.cluster.kill_host("alpha")
     expect(tab.header).to_contain_text("master beta")
     tab.wait_consistent(shop.conf)

@@ -77,7 +77,7 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const offs = actions.filter(whyOff);
   const blocked =
     offs.find((action) => action.label === tried) ??
-    offs.find((action) => whyOff(action) !== action.off);
+    offs.find((action) => whyOff(action) !== action.off || offs.length === actions.length);
   const reason = blocked && whyOff(blocked);
   const labels = actions
     .filter((action) => whyOff(action) === reason)
