@@ -97,6 +97,15 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
         assert "supvisors:supvisors" in run("status", words, "-c", shared.conf).stdout
 
 
+def test_availability_lists_our_own_programs_only_by_name(shared: LiveHost) -> None:
+    def listed(*names: str) -> list[str]:
+        done = run("availability", *names, "-c", shared.conf)
+        return [line.split()[0] for line in done.stdout.splitlines()[1:]]
+
+    assert listed() == ["camera"]
+    assert listed("supvisors") == ["supvisors"]
+
+
 def test_status_without_a_config_option_finds_the_file_like_supervisorctl(shared: LiveHost) -> None:
     done = run("status", cwd=shared.directory)
     assert done.stdout.startswith("Supvisors  Healthy  OPERATION  master alpha\n"), done.stderr

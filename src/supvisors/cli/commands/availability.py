@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from supvisors.cli.commands.status import OWN_GROUPS
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -27,7 +28,9 @@ _COLUMNS: Final = {
 def availability(
     names: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[APPLICATION]...", help="The applications. The default is all."),
+        typer.Argument(
+            metavar="[APPLICATION]...", help="The applications. The default is all of yours."
+        ),
     ] = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
@@ -42,6 +45,7 @@ def availability(
     names = names or [
         each["application_name"]
         for each in server.call_rpc(supervisord, "get_all_applications_info")
+        if each["application_name"] not in OWN_GROUPS
     ]
     found = [server.call_rpc(supervisord, "get_availability", name) for name in names]
     with suppress_broken_pipe():

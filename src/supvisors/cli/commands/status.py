@@ -146,12 +146,10 @@ def show_status(
     """
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
-    # An older agent sends no health status.
-    level = [_level_text(found["cluster_health"]) + "  "] if "cluster_health" in found else []
-    console.print(
-        Text.assemble("Supvisors  ", *level, state_text(found["supvisors"]), "  ", leader)
-    )
-    levels = found.get("application_health", {})
+    level = _level_text(found["cluster_health"])
+    state = state_text(found["supvisors"])
+    console.print(Text.assemble("Supvisors  ", level, "  ", state, "  ", leader))
+    levels = found["application_health"]
     if "cluster" in found:
         console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
@@ -213,7 +211,7 @@ def show_status(
     # Other problems would only repeat their one warning.
     summaries = [
         each["title"]
-        for each in found.get("problems", ())
+        for each in found["problems"]
         if any(each["subject"] != f"process:{one['namespec']}" for one in each["processes"])
     ]
     if notes or summaries or found["warnings"]:
