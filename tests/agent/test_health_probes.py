@@ -126,6 +126,24 @@ def test_exit_of_a_command_kills_the_other_process_groups_of_its_session() -> No
     wait_for(lambda: not alive(int(output)), "the forked process is killed")
 
 
+def test_cancelling_many_commands_at_once_kills_all_their_sessions(tmp_path: Path) -> None:
+    files = [tmp_path / str(number) for number in range(5)]
+    script = 'set -m; sleep 1000 & echo $$ $! > "$0.new"; mv "$0.new" "$0"; wait'
+
+    async def start_and_cancel() -> None:
+        commands = (["bash", "-c", script, str(file)] for file in files)
+        probes = asyncio.gather(*(probe_command(each, {}, 0, bytearray()) for each in commands))
+        await asyncio.to_thread(wait_for, lambda: all(file.exists() for file in files))
+        probes.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await probes
+        leaders, forked = zip(*(file.read_text().split() for file in files), strict=True)
+        await asyncio.to_thread(wait_for, lambda: not any(alive(int(pid)) for pid in forked))
+        await asyncio.to_thread(wait_for, lambda: not {*leaders} & {*os.listdir("/proc")})  # reaped
+
+    asyncio.run(start_and_cancel())
+
+
 def test_exit_is_detected_without_a_pidfd(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     failure, output = run_command("seq 50000; exit 3", os.geteuid())

@@ -44,6 +44,9 @@ _LOCAL_ERRNOS: Final = frozenset(
 )
 _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})\s")
 
+#: The sessions that `_kill_session` has yet to look for in /proc.
+_ending_sessions: Final[set[int]] = set()
+
 
 class AttemptError(Exception):
     """An attempt could not be made. The message gives the cause."""
@@ -208,10 +211,12 @@ async def probe_command(
     try:
         ended = await _wait_for_exit(child.pid)
     finally:
-        _kill_session(child.pid)
         reader.close()
         child.stdout.close()
-        _reap(child)
+        try:
+            await _kill_session(child.pid)
+        finally:
+            _reap(child)
     if ended.si_code != os.CLD_EXITED:
         return f"killed by signal {ended.si_status}"
     return f"exit code {ended.si_status}" if ended.si_status else ""
@@ -278,26 +283,39 @@ async def _wait_for_exit(pid: int) -> os.waitid_result:
     return ended
 
 
-def _kill_session(session: int) -> None:
-    """Kill all process groups of a session, including those that appear meanwhile."""
-    killed: set[int] = set()
-    groups = {session}
-    for _ in range(_KILL_PASSES_MAX):
-        for group in groups:
-            with contextlib.suppress(OSError):
-                os.killpg(group, signal.SIGKILL)
-        killed |= groups
-        groups = _groups_of(session) - killed
-        if not groups:
-            return
+async def _kill_session(session: int) -> None:
+    """Kill all process groups of a session, including those that appear meanwhile.
+
+    Finding them needs a scan of /proc. Sessions that end in the same iteration of the event loop
+    share that scan, because one for each of several hundred would block the loop for seconds.
+    """
+    _kill_groups({session})
+    _ending_sessions.add(session)
+    try:
+        await asyncio.sleep(0)
+    finally:
+        if session in _ending_sessions:
+            killed = set(_ending_sessions)
+            for _ in range(_KILL_PASSES_MAX):
+                if not (groups := _groups_of(_ending_sessions) - killed):
+                    break
+                _kill_groups(groups)
+                killed |= groups
+            _ending_sessions.clear()
 
 
-def _groups_of(session: int) -> set[int]:
+def _kill_groups(groups: set[int]) -> None:
+    for group in groups:
+        with contextlib.suppress(OSError):
+            os.killpg(group, signal.SIGKILL)
+
+
+def _groups_of(sessions: set[int]) -> set[int]:
     groups = set()
     with contextlib.suppress(OSError):
         for pid in _pids():
             try:
-                if os.getsid(pid) == session:
+                if os.getsid(pid) in sessions:
                     groups.add(os.getpgid(pid))
             except OSError:  # it has exited
                 continue
