@@ -194,8 +194,14 @@ MUTANTS = (
     Mutant(
         "observe",
         "host_unreachable",
-        "host.state in (HostState.LOST, HostState.SHUT_DOWN) and record.is_alive",
-        "host.state is not HostState.REPORTING and record.is_alive",
+        "if is_gone and record.is_alive:",
+        "if host.state is not HostState.REPORTING and record.is_alive:",
+    ),
+    Mutant(
+        "observe",
+        "job_completes_then_shutdown_without_master",
+        "record = _with_status(cluster, record, last)",
+        "pass",
     ),
     Mutant(
         "observe",
@@ -636,7 +642,8 @@ MUTANTS = (
     Mutant("placement", "placement_less_loaded_node", "if strategy in _BY_NODE:", "if False:"),
     Mutant("placement", "placement_most_loaded_node", "sign * loadings[each]", "loadings[each]"),
     Mutant("placement", "local_requested", "if cause.kind in _REQUESTS:", "if False:"),
-    Mutant("placement", "local_recovery", "if cause.kind in _RECOVERIES and", "if False and"),
+    Mutant("placement", "local_recovery", "if cause.kind in _RECOVERIES else", "if False else"),
+    Mutant("placement", "colocated_local_job_outside_home", "and is_outside and", "and False and"),
     Mutant("placement", "colocated_home_full", "if slot.home is not None and", "if False and"),
     Mutant("placement", "colocated_node", "name == slot.reserved_on or ", ""),
     Mutant(

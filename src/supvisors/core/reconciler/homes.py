@@ -32,6 +32,7 @@ from supvisors.core.reconciler.placement import (
     best_host,
     eligible,
     pending_move,
+    place_of,
     strategy_of,
 )
 from supvisors.core.reconciler.status import next_attempt, own_status, relocation_cause
@@ -51,12 +52,6 @@ _BY_NODE: Final = {
     StartingStrategy.LESS_LOADED: StartingStrategy.LESS_LOADED_NODE,
     StartingStrategy.MOST_LOADED: StartingStrategy.MOST_LOADED_NODE,
 }
-
-
-def place_of(cluster: Cluster, application: Application, host: str) -> str:
-    """Return the node of a host if an application is kept on one node, and otherwise the host."""
-    is_by_node = application.rule.distribution is Distribution.SINGLE_NODE
-    return cluster.node(host) if is_by_node else host
 
 
 def _hosts_at(cluster: Cluster, application: Application, place: str) -> tuple[str, ...]:

@@ -110,13 +110,17 @@ def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
 
 def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
+    is_gone = host.state in (HostState.LOST, HostState.SHUT_DOWN)
+    last = slot.reported(record) if is_gone and record.is_alive else None
+    if last is not None and last.phase not in ACTIVE_PHASES:
+        record = _with_status(cluster, record, last)  # the end was reported, but not recorded
     if record.self_fence_s and host.state is not HostState.REPORTING:
         deadline_s = fenced_s(cluster, record)
         if deadline_s is None or cluster.now_s < deadline_s:
             return record
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
         return replace(_end(cluster, record, phase), is_presumed=True)
-    if host.state in (HostState.LOST, HostState.SHUT_DOWN) and record.is_alive:
+    if is_gone and record.is_alive:
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
         return replace(_end(cluster, record, phase), is_presumed=True)
     if host.state is not HostState.REPORTING:

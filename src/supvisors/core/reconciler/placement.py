@@ -8,8 +8,8 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
-from supvisors.core.records import Cause, CauseKind
-from supvisors.model import StartingStrategy
+from supvisors.core.records import Cause, CauseKind, RunRecord
+from supvisors.model import Distribution, StartingStrategy
 from supvisors.runs import Phase
 
 LOADING_MAX: Final = 100
@@ -102,13 +102,31 @@ def strategy_of(cluster: Cluster, application: Application, cause: Cause) -> Sta
     return application.rule.starting_strategy or cluster.starting_strategy
 
 
+def place_of(cluster: Cluster, application: Application, host: str) -> str:
+    """Return the node of a host if an application is kept on one node, and otherwise the host."""
+    is_by_node = application.rule.distribution is Distribution.SINGLE_NODE
+    return cluster.node(host) if is_by_node else host
+
+
 def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
     """Return the only host that the strategy LOCAL allows for a start, or '' for any."""
     if slot.replica or strategy_of(cluster, application, cause) is not StartingStrategy.LOCAL:
         return ""
     if cause.kind in _REQUESTS:
         return cause.address or cause.issued_at
-    return slot.run.address if cause.kind in _RECOVERIES and slot.run is not None else ""
+    if slot.run is None or _rejoins_home(cluster, application, slot.run):
+        return ""
+    return slot.run.address if cause.kind in _RECOVERIES else ""
+
+
+def _rejoins_home(cluster: Cluster, application: Application, run: RunRecord) -> bool:
+    """Return whether a colocated application restarts, and this run was outside its home.
+
+    If LOCAL kept that program on its host, no home could take all programs.
+    """
+    record = application.record
+    is_outside = record.home not in ("", place_of(cluster, application, run.address))
+    return application.rule.is_colocated and is_outside and run.round < record.round
 
 
 def eligible(
