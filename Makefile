@@ -118,8 +118,9 @@ page:  ## format, check and build the web UI from the sources in page/
 	@sh $(SETUP) page
 	cd page && npm run --silent fmt && npm run --silent check && npm run --silent build
 
-screenshots: $(DEV)  ## retake the README's screenshots from a running demo (two minutes)
+screenshots: $(DEV)  ## retake the README's screenshots and animation from a real cluster (one minute)
 	@sh $(SETUP) page
+	@sh $(SETUP) font
 	$(BIN)/python -m tools.screenshots
 
 live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"

@@ -7,6 +7,7 @@
 #   setup.sh java  JDK 17 and Maven
 #   setup.sh page  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
 #   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
+#   setup.sh font  the font of the screenshots in the documentation
 #   setup.sh net   ip, for network namespaces
 #   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy and the OpenAPI tools
 #   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
@@ -222,6 +223,7 @@ page)
     install_page_tools || say "Node.js 20.19 or newer is missing, so the web UI cannot be built"
     ;;
 firefox) ensure firefox-esr firefox-esr ;;
+font) fc-list Inter | grep -q . || debian fonts-inter || say "as root, run 'apt-get install fonts-inter'" ;;
 net) ensure ip iproute2 ;;
 http)
     ensure curl curl
