@@ -166,6 +166,7 @@ def test_theme_persists_and_animation_can_be_disabled(
     expect(tab.header).not_to_have_css("background-color", light)
     moving = """[...document.querySelectorAll("*")].map((each) => getComputedStyle(each))
         .some((style) => style.transitionDuration !== "0s" || style.animationName !== "none")"""
+    tab.main.get_by_role("button").first.hover()  # only a button under the pointer is animated
     assert tab.page.evaluate(moving)
     tab.page.emulate_media(reduced_motion="reduce")
     assert not tab.page.evaluate(moving)
