@@ -87,7 +87,7 @@ def _unfinished_slot(
             if run.ending is Ending.COMPLETED
             or cluster.reported_s(run, run.end_s) > command.issued_s
         ]
-        if not any(slot.ready_s(run) <= at_s for run in runs):
+        if not any(slot.ready_s(run) <= at_s for run in runs) and _exists(cluster, slot, at_s):
             yield None, f"{slot} is required and had not started"
     if command.action not in (Action.STOP, Action.STOP_APPLICATION, *RESTART_ACTIONS):
         return
@@ -101,6 +101,14 @@ def _unfinished_slot(
             and not cluster.timeline.is_disturbed(run.host, command.issued_s, at_s)
         ):
             yield run, f"{slot} had not started again"
+
+
+def _exists(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    """Return whether the rules name a slot's application, or a host has it for a pattern."""
+    return not cluster.configuration.has_patterns or any(
+        each.program == slot.program and each.start_s <= at_s < each.end_s
+        for each in cluster.history.installations
+    )
 
 
 def _known_runs(cluster: Cluster, slot: Slot, command: Command) -> list[Run]:

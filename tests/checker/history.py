@@ -62,6 +62,7 @@ class Configuration:
         starting: the option `starting_strategy`.
         labels: the labels of each host that has some.
         indexes: `process_num` minus `numprocs_start`, for the programs whose name uses the former.
+        has_patterns: the rules match the applications by pattern instead of naming them.
     """
 
     hosts: tuple[str, ...]
@@ -76,6 +77,7 @@ class Configuration:
     starting: StartingStrategy = StartingStrategy.CONFIG
     labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: Mapping[str, int] = field(default_factory=dict)
+    has_patterns: bool = False
 
     @property
     def voters(self) -> tuple[str, ...]:

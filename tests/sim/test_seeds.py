@@ -33,6 +33,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("mesh", 320, id="a lost host's list adds a candidate"),
         pytest.param("mesh", 396, id="a report of a removed program"),
         pytest.param("mesh", 466, id="all replicas are drained"),
+        pytest.param("mesh", 526, id="the response to a start overtakes its last record"),
         pytest.param("mesh", 894, id="a rolling restart overrides a restart"),
         pytest.param("mesh", 1394, id="two rolling restarts and a missing agent"),
         pytest.param("mesh", 3198, id="stop --all precedes the first host of a pattern"),

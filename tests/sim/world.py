@@ -178,6 +178,7 @@ class World:
             starting=self.workload.policy.starting,
             labels=self.workload.labels,
             indexes=self.workload.indexes,
+            has_patterns=self.workload.has_patterns,
         )
 
     def _make_network(self) -> DeliveryRule:

@@ -109,6 +109,18 @@ def test_stop_all_also_holds_for_an_application_that_is_reported_later(
     assert cluster.run_for(2) == ["start late:a at beta"]
 
 
+def test_start_all_reports_an_application_that_no_host_has_and_starts_it_later() -> None:
+    cluster = late_application(has_patterns=False)
+    one_at_a_time(cluster, "stop_all_applications")
+    request = cluster.ask_master("restart_sequence")
+    assert cluster.run_for(2) == ["start shop:a at beta"]
+    response = cluster.response(request)
+    assert response is not None
+    assert response.fault == "ABNORMAL_TERMINATION"
+    assert response.text.startswith("late was not started, because no host has reported it")
+    assert add_late_application(cluster) == ["start late:a at beta"]
+
+
 def test_start_all_ends_the_stop_of_applications_that_a_pattern_will_match() -> None:
     cluster = late_application(has_patterns=True)
     one_at_a_time(cluster, "stop_all_applications")

@@ -20,7 +20,7 @@ from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
-from supvisors.core.records import CauseKind, Key, RunRecord
+from supvisors.core.records import Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.shared import Shared
 from supvisors.model import AddressState, HealthState
 
@@ -73,6 +73,7 @@ class WaitingRequests:
         self._clock = shared.clock
         self._outbox = shared.outbox
         self._addresses = shared.addresses
+        self._processes = shared.processes
         self._leadership = coordinator.leadership
         self._table = coordinator.table
         self._desired = desired
@@ -146,6 +147,7 @@ class WaitingRequests:
         if wait.unsettled:
             return None
         problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
+        problems += self._missing_applications(wait.request)
         if not problems:
             return CompleteRequest(wait.request_id, result=wait.result)
         if wait.request.action not in _STOPS and not self._has_masters_view():
@@ -188,6 +190,18 @@ class WaitingRequests:
                 if is_stop or (sequence > 0 and outcome.slot.rule.start_sequence > 0):
                     yield outcome
 
+    def _missing_applications(self, request: Request) -> Iterator[str]:
+        """For `start --all`, yield a problem for each application in the rules that no host has."""
+        if request.action != "restart_sequence":
+            return
+        for name in sorted(self._processes.rules.applications):
+            is_sequenced = self._slots.application_rule(name).start_sequence > 0
+            if is_sequenced and not self._processes.members(name):
+                yield (
+                    f"{name} was not started, because no host has reported it. It starts as soon "
+                    f"as a host does. Hint: start its hosts, or add [group:{name}] to one of them"
+                )
+
     def _of_program(self, wait: _Wait, name: str) -> Iterator[Outcome]:
         is_managed = self._slots.is_managed(application_of(name))
         for replica, outcome in self._reconciler.of_program(name).items():
@@ -211,7 +225,8 @@ class WaitingRequests:
             # The records arrive one by one from the master, but together in the table.
             later = (each for each in self._desired if each.timestamp >= wait.timestamp)
             return any(map(self._desired.is_stored, later))
-        return any(outcome.slot.desired.timestamp >= wait.timestamp for outcome in outcomes)
+        commands = (_last_written(wait.request, outcome.slot.desired) for outcome in outcomes)
+        return any(command.timestamp >= wait.timestamp for command in commands)
 
     def _has_settled(self, wait: _Wait, outcome: Outcome) -> bool:
         action = wait.request.action
@@ -331,6 +346,15 @@ class WaitingRequests:
             f"{slot.namespec} may still be running on {hosts}, which cannot be reached. The stop "
             "is recorded, and takes effect when that host is back"
         )
+
+
+def _last_written(request: Request, desired: DesiredState) -> Cause:
+    """Return the field that a request writes last. Its records can arrive one by one."""
+    if request.action == "rolling_restart":
+        return desired.restart
+    if request.action in _MOVES:
+        return desired.move
+    return desired.stop if request.action in _STOPS else desired.start
 
 
 def _runs_on(outcome: Outcome, host: str) -> bool:
