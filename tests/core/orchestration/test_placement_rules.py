@@ -49,6 +49,15 @@ def failure_of(cluster: ManagedCluster, request: int) -> str:
     return response.text
 
 
+def test_rolling_restart_is_rejected_in_a_drained_home_that_the_application_cannot_leave() -> None:
+    cluster = running_shop()
+    cluster.set_intent("disabled", WEB)
+    cluster.set_intent("drained", "beta")
+    request = cluster.ask_master("rolling_restart", DB, wait=False)
+    assert cluster.run_for(2) == []
+    assert "beta is drained" in failure_of(cluster, request)
+
+
 def test_another_application_cannot_take_the_room_reserved_for_a_colocated_start() -> None:
     rules = {**SHOP, TOOL: ProcessRule(expected_loading=40)}
     cluster = ManagedCluster(rules, {"shop": TOGETHER})

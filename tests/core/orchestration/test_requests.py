@@ -194,6 +194,24 @@ def test_rolling_restart_proceeds_in_batches_and_keeps_each_placement() -> None:
     assert answered(it, request).fault == ""
 
 
+def test_rolling_restart_is_rejected_while_a_restart_has_yet_to_stop_the_program(
+    it: ManagedCluster,
+) -> None:
+    restart = it.ask_master("restart_application", "shop")
+    rolling = answered(it, it.ask_master("rolling_restart", "shop:db"))
+    assert rolling.fault == "FAILED"
+    assert rolling.text.startswith("shop:db is already being restarted, by operator alpha#")
+    assert it.execute_all() == [
+        "stop shop:web at alpha",
+        "stop shop:db at alpha",
+        "start shop:db at alpha",
+        "start shop:web at alpha",
+    ]
+    assert answered(it, restart).fault == ""
+    it.ask_master("rolling_restart", "shop:db")
+    assert it.execute_all() == ["stop shop:db at alpha", "start shop:db at alpha"]
+
+
 def test_a_rolling_restart_ends_at_the_first_failure() -> None:
     it = rolling()
     it.answers["shop:w0"] = (S.STARTING, S.BACKOFF, S.FATAL)

@@ -687,6 +687,6 @@ def _class_of(outcome: Outcome) -> Hashable:
         (own.state, own.reason, own.cause.kind, own.cause.timestamp),
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
-        run and (run.awaits_readiness, run.was_late),
+        run and (run.awaits_readiness, run.was_late, run.was_late and run.cause.timestamp),
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

@@ -47,7 +47,13 @@ MASTERLESS: Final = frozenset({"stop_process", "enable", "disable", "undrain"})
 #: The requests that are rejected if their programs have no host. The start of an application is
 #: not among them, because it stops nothing, and continues as soon as a host fits.
 _PLACING: Final = frozenset(
-    {CauseKind.START, CauseKind.RESTART, CauseKind.RESTART_APPLICATION, CauseKind.MOVE}
+    {
+        CauseKind.START,
+        CauseKind.RESTART,
+        CauseKind.ROLLING_RESTART,
+        CauseKind.RESTART_APPLICATION,
+        CauseKind.MOVE,
+    }
 )
 #: The groups of the agent and the HTTP server, which no pattern matches.
 _OWN_GROUPS: Final = ("supvisors", "supvisors_http")
@@ -288,6 +294,8 @@ class Requests:
             self._check_duplicates(request)
             return
         for process in processes:
+            if cause.at_a_time:
+                self._check_not_restarting(process)
             if request.address:
                 self._check_not_elsewhere(process, request.address)
             slots = self._targets(process, request.address, cause)
@@ -488,6 +496,21 @@ class Requests:
                 f"copy. Hint: run 'supvisors move {name} {host}' to move it"
             )
             raise RequestRejectedError("FAILED", text)
+
+    def _check_not_restarting(self, process: Process) -> None:
+        """Reject a rolling restart of a program that an ordinary restart has yet to stop.
+
+        A program stores only its latest restart, so the ordinary one would lose its stop sequence,
+        and would remain unfinished if the rolling one failed.
+        """
+        for outcome in self._reconciler.of_program(process.namespec).values():
+            restart = outcome.slot.desired.restart
+            if outcome.status.state is State.STOPPING and outcome.status.cause == restart:
+                text = (
+                    f"{process.namespec} is already being restarted, by {explain.describe(restart)}"
+                    ". Hint: follow that restart with 'supvisors plans', and then try again"
+                )
+                raise RequestRejectedError("FAILED", text)
 
     def _check_duplicates(self, request: Request) -> None:
         """Reject the restart of duplicate processes on one host, unless all can restart there."""

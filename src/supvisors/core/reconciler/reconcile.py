@@ -41,7 +41,7 @@ from supvisors.core.reconciler.observe import (
     with_self_fence,
 )
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
-from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
+from supvisors.core.records import NO_CAUSE, Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
 from supvisors.runs import ACTIVE_PHASES, Phase
 
@@ -321,7 +321,7 @@ def _is_switched_off_job(outcome: Outcome) -> bool:
 
 def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
     """Pause a rolling restart while a program that it has stopped cannot start again."""
-    failed = {outcome.status.cause: outcome for outcome in filter(_fails_rolling_restart, outcomes)}
+    failed = {cause: each for each in outcomes if (cause := _failed_replacement(each)).at_a_time}
     return [
         replace(
             outcome,
@@ -338,15 +338,18 @@ def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
     ]
 
 
-def _fails_rolling_restart(outcome: Outcome) -> bool:
+def _failed_replacement(outcome: Outcome) -> Cause:
+    """Return the command or event whose replacement of a program has failed, or `NO_CAUSE`."""
     run = outcome.slot.run
     status = outcome.status
-    if run is None or status.cause not in (run.stop_requested, run.cause):
-        return False
-    if run.was_late and status.cause == run.cause:
-        return status.cause.at_a_time > 0  # it has ended, even if the run has become ready since
+    if run is None:
+        return NO_CAUSE
+    # This holds even if the run has become ready since, or waits for a later command's turn.
+    if run.was_late and (status.cause == run.cause or status.state is State.OUTDATED):
+        return run.cause
     is_without_host = status.state is State.ABSENT and status.reason is Reason.HOST_UNREACHABLE
-    return status.cause.at_a_time > 0 and (status.state in _DOWN_FOR_NOW or is_without_host)
+    is_down = status.state in _DOWN_FOR_NOW or is_without_host
+    return status.cause if is_down and status.cause in (run.stop_requested, run.cause) else NO_CAUSE
 
 
 # --- step 5 --------------------------------------------------------------------------------
