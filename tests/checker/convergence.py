@@ -66,7 +66,20 @@ def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report:
     exemption = request.exemption
     if last is not None and last.ending is Ending.UNFINISHED_UPDATE:
         exemption = Exemption.UNFINISHED_UPDATE
+    elif last is not None and _has_completed_elsewhere(cluster, slot, last):
+        exemption = Exemption.PARTITION
     report.add(_left_down(cluster, causes, slot, last, request), exemption)
+
+
+def _has_completed_elsewhere(cluster: Cluster, slot: Slot, last: Run) -> bool:
+    """Return whether a run only repeated a job that had completed behind a partition."""
+    return any(
+        run.ending is Ending.COMPLETED
+        and cluster.timeline.is_concurrent(last, run)
+        and cluster.timeline.is_partitioned(run.host, last.start_s)
+        and all(command.issued_s < run.start_s for command in slot.commands)
+        for run in slot.runs
+    )
 
 
 def _left_down(

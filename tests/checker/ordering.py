@@ -42,9 +42,10 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
 
 
 def _is_being_halted(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
-    """Return whether a failure has ended the start of a slot, and its stop is on the way."""
+    """Return whether a failure or a conflict has ended a slot's start, and a stop follows."""
     return any(
-        cause.kind is Kind.APPLICATION_STRATEGY and not cause.restarts and cause.at_s <= at_s
+        (cause.kind is Kind.APPLICATION_STRATEGY and not cause.restarts and cause.at_s <= at_s)
+        or (cause.kind is Kind.CONFLICT and len(slot.alive(at_s)) > 1)
         for run in slot.alive(at_s)
         if run.stopping_s <= at_s + cluster.deadlines.message_s
         for cause in causes.of_stop.get(run, ())

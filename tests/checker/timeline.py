@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from tests.checker.history import NEVER, Fault, FaultKind, History
+from tests.checker.history import NEVER, Fault, FaultKind, History, Run
 
 Period = tuple[float, float]
 
@@ -58,6 +58,13 @@ class Timeline:
             host in fault.hosts
             and fault.start_s <= end_s
             and start_s <= fault.end_s + self._deadlines.message_s
+            for fault in self._history.faults
+        )
+
+    def is_concurrent(self, run: Run, ended: Run) -> bool:
+        """Return whether a run began while one fault still hid the end of a run on another host."""
+        return run.host != ended.host and any(
+            ended.host in fault.hosts and fault.start_s <= ended.end_s <= run.start_s <= fault.end_s
             for fault in self._history.faults
         )
 

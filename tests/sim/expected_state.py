@@ -32,6 +32,7 @@ from supvisors.model import (
 from supvisors.runs import Instruction
 from tests.checker.history import Ending, History
 from tests.checker.slots import allowed_hosts
+from tests.checker.timeline import Timeline
 from tests.core import reference_model
 from tests.core.taps import Tap
 from tests.sim.formulas import by_formula
@@ -273,13 +274,21 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
 
 
 def has_completed(history: History, namespec: str) -> bool:
-    """Return whether a supervisord has recorded a completion, and no start has followed it."""
+    """Return whether a supervisord has recorded a completion, and no start has followed it.
+
+    No host knows whether a run followed the completion if the two hosts were out of contact.
+    """
+    is_concurrent = Timeline(history).is_concurrent
     rule = history.configuration.programs.get(namespec)
     is_single = rule is None or rule.single
     runs = [run for run in history.runs if run.program == namespec]
     return any(
         run.ending is Ending.COMPLETED
-        and all(other.start_s <= run.end_s for other in runs if is_single or other.host == run.host)
+        and all(
+            other.start_s <= run.end_s or is_concurrent(other, run)
+            for other in runs
+            if is_single or other.host == run.host
+        )
         for run in runs
     )
 

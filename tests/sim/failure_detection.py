@@ -34,6 +34,7 @@ class PeerEvidence:
     Attributes:
         received_s: when the last heartbeat arrived; before the first, when the agent started.
         was_s: since when the agent has published the current state of the address.
+        state: that state.
         heartbeat: the last heartbeat.
         grace_s: the end of the grace period that a leave notice of the peer's agent began.
         left: the last heartbeat was a leave notice of the peer's supervisord.
@@ -42,6 +43,7 @@ class PeerEvidence:
 
     received_s: float
     was_s: float
+    state: AddressState = S.UNKNOWN
     heartbeat: Heartbeat | None = None
     boot: str = ""
     grace_s: float = 0.0
@@ -137,6 +139,7 @@ class FailureDetectionCheck:
                 what = f"{agent.host.address} published {address} {was.name} → {now.name}, but"
                 raise InvariantError("no false death", f"{what} {why}")
         peer_evidence.was_s = self._scheduler.now_s
+        peer_evidence.state = now
 
     def _first_wait_s(self, address: str) -> float:
         """Return how long an agent must wait for the first heartbeat of a host."""
@@ -212,7 +215,7 @@ class FailureDetectionCheck:
         return f"{what} only {passed_s:.3f} s ago"
 
     def _reachable_by_others(self, agent: Agent, address: str, is_dead: bool) -> str:
-        """Return an error if a long-reachable peer can still reach the address.
+        """Return an error if a peer that has long been RUNNING can still reach the address.
 
         Args:
             is_dead: a liveness probe reported it gone, so only its most recent heartbeats matter.
@@ -229,7 +232,7 @@ class FailureDetectionCheck:
             reaches = reaches and not (is_dead and address in heartbeat.late)
             runs = address in heartbeat.running and agent.host.address in heartbeat.running
             settled = self._scheduler.now_s - reporter.was_s > self._limits.inactivity_s
-            if reaches and runs and settled:
+            if reaches and runs and settled and reporter.state is S.RUNNING:
                 return f"{name} can still reach it"
         return ""
 

@@ -72,6 +72,7 @@ class AgentObservations:
         follows: the vote by which it follows a master, or None.
         followed: the highest mastership that it has ever followed.
         unexamined: the weight of the iterations since the last full evaluation.
+        quorum_size: at the beginning of the current iteration.
     """
 
     folded: Folded = field(default_factory=Folded)
@@ -81,6 +82,7 @@ class AgentObservations:
     followed: Vote | None = None
     turns: int = 0
     unexamined: int = 0
+    quorum_size: int = 1
     was: AddressState | None = None
 
 
@@ -126,6 +128,7 @@ class Watch:
         address = getattr(input_, "address", None)
         observed = self._of(agent)
         observed.was = None
+        observed.quorum_size = agent.core._coordinator.quorum.size
         if (
             isinstance(
                 input_, HeartbeatReceived | StreamRecordReceived | SnapshotReceived | StreamGap
@@ -185,7 +188,8 @@ class Watch:
 
     def _is_durable(self, agent: Agent, decision: Decision) -> bool:
         copies = sum(decision in host.disk.decisions for host in self._hosts.values())
-        return copies >= agent.core._coordinator.quorum.size
+        # The iteration that commits a decision may also propose one more voter.
+        return copies >= min(self._of(agent).quorum_size, agent.core._coordinator.quorum.size)
 
     def _isolated_changes_nothing(self, agent: Agent, input_: Input, bodies: list[Body]) -> None:
         address = getattr(input_, "address", "")
