@@ -4,20 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 from random import Random
-from typing import Final
 
 from supvisors.model import Topology
 from tests.sim.faults import Plan
-from tests.sim.workload import Workload
-
-#: Lower seeds keep their workload, because regression tests replay them.
-FIRST_ADDRESSES_SEED: Final = 3000
+from tests.sim.workload import FIRST_FULL_SEED, Workload
 
 
 def with_addresses(workload: Workload, plan: Plan, seed: int) -> Workload:
     """Return a workload in which some programs select their hosts by label or by index."""
     rng = Random(f"addresses of {seed}")
-    if seed < FIRST_ADDRESSES_SEED or rng.random() < 0.4:
+    if seed < FIRST_FULL_SEED or rng.random() < 0.4:
         return workload
     hosts = tuple(plan.lists)
     # If the address lists differ in order, docs/rules.md requires a selector to name its hosts.

@@ -14,6 +14,7 @@ from typing import Final, Literal
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.model import Topology
+from tests.sim.workload import FIRST_FULL_SEED
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")
 SERVERS: Final = ("n1", "n2", "n3")
@@ -82,8 +83,6 @@ class Plan:
         return self.limits.auto_fence or any(fault.kind == "fence" for fault in self.faults)
 
 
-#: Regression tests replay lower seeds, which must keep their plans.
-FIRST_CORE_SEED: Final = 3000
 CORE_SHARE: Final = 0.5
 CORE_SIZE: Final = 3
 
@@ -393,7 +392,7 @@ def with_core(plan: Plan, seed: int) -> Plan:
     rng = Random(f"core of {seed}")
     names = tuple(plan.lists)
     is_suitable = plan.topology is Topology.MESH and len(names) > CORE_SIZE and not plan.core
-    if seed < FIRST_CORE_SEED or not is_suitable or rng.random() >= CORE_SHARE:
+    if seed < FIRST_FULL_SEED or not is_suitable or rng.random() >= CORE_SHARE:
         return plan
     return replace(plan, core=tuple(rng.sample(names, CORE_SIZE)))
 

@@ -16,10 +16,8 @@ from supvisors.model import (
     ProcessStatus,
 )
 from tests.core.taps import Tap
-from tests.sim.workload import Workload
+from tests.sim.workload import FIRST_FULL_SEED, Workload
 
-#: Lower seeds are replayed by regression tests, so they must not change.
-FIRST_FORMULA_SEED: Final = 3000
 #: For each application, formulas and their values as a function of the names of the true processes.
 _FORMULAS: Final[Mapping[str, Mapping[str, Callable[[set[str]], bool]]]] = {
     "shop": {
@@ -36,7 +34,7 @@ _FORMULAS: Final[Mapping[str, Mapping[str, Callable[[set[str]], bool]]]] = {
 
 def with_formulas(workload: Workload, seed: int) -> Workload:
     """Return a workload in which some applications have a formula."""
-    if seed < FIRST_FORMULA_SEED:
+    if seed < FIRST_FULL_SEED:
         return workload
     rng = Random(f"formulas of {seed}")
     rules = dict(workload.application_rules)

@@ -16,10 +16,8 @@ from supvisors.runs import CheckOutcome, Run
 from tests.checker.history import NEVER
 from tests.sim.host import Agent, Host
 from tests.sim.scheduler import Scheduler
-from tests.sim.workload import Key, Workload
+from tests.sim.workload import FIRST_FULL_SEED, Key, Workload
 
-#: Lower seeds keep their workload, because regression tests replay them.
-FIRST_HEALTH_SEED: Final = 3000
 CHECK_PERIOD_S: Final = 0.5
 READINESS: Final = Check(CheckKind.TCP, "127.0.0.1:80", within_s=10)
 LIVENESS: Final = Check(CheckKind.TCP, "127.0.0.1:80")
@@ -43,7 +41,7 @@ _ENTRIES: Final = {
 def with_health(workload: Workload, seed: int) -> Workload:
     """Return a workload in which some programs have checks, and some require others."""
     rng = Random(f"health of {seed}")
-    if seed < FIRST_HEALTH_SEED or rng.random() < 0.3:
+    if seed < FIRST_FULL_SEED or rng.random() < 0.3:
         return workload
     rules = dict(workload.process_rules)
     programs = dict(workload.programs)

@@ -20,7 +20,7 @@ from tests.memory_bus import DeliveryRule
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
-from tests.sim.workload import BASIC_STRATEGIES, Workload
+from tests.sim.workload import BASIC_STRATEGIES, FIRST_FULL_SEED, Workload
 
 _WEIGHTS: Final = {
     Action.START: 16,
@@ -53,8 +53,7 @@ AIMED: Final = 0.7
 TWICE: Final = 0.2
 #: The probability that an operator reloads the unchanged rules instead, which must do nothing.
 RELOAD: Final = 0.04
-#: From this seed on, operators also issue `start --all` and `stop --all`, with this probability.
-FIRST_ALL_SEED: Final = 3000
+#: The probability that a command is `start --all` or `stop --all`.
 FOR_ALL: Final = 0.12
 #: As the target of START_APPLICATION or STOP_APPLICATION, this stands for `--all`.
 ALL: Final = "*"
@@ -100,7 +99,7 @@ class Operators:
         may_end_cluster: bool,
     ) -> None:
         self._rng = rng
-        self._all_rng = Random(f"commands for all of {seed}") if seed >= FIRST_ALL_SEED else None
+        self._all_rng = Random(f"commands for all of {seed}") if seed >= FIRST_FULL_SEED else None
         self._scheduler = scheduler
         self._hosts = hosts
         self._workload = workload

@@ -10,10 +10,7 @@ from typing import Final
 from supvisors.model import Distribution, RunningFailureStrategy, StartingStrategy
 from tests.sim.faults import Plan
 from tests.sim.host import Host
-from tests.sim.workload import Workload
-
-#: Lower seeds keep their workload, because regression tests replay them.
-FIRST_PLACEMENT_SEED: Final = 3000
+from tests.sim.workload import FIRST_FULL_SEED, Workload
 
 _STRATEGIES: Final = (
     StartingStrategy.LOCAL,
@@ -25,7 +22,7 @@ _STRATEGIES: Final = (
 def with_placements(workload: Workload, plan: Plan, seed: int) -> Workload:
     """Return a workload with more kinds of placement and failure rules."""
     rng = Random(f"placements of {seed}")
-    if seed < FIRST_PLACEMENT_SEED or rng.random() < 0.4:
+    if seed < FIRST_FULL_SEED or rng.random() < 0.4:
         return workload
     hosts = tuple(plan.lists)
     rules = dict(workload.process_rules)

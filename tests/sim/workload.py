@@ -23,6 +23,9 @@ from tests.core.fixed_rules import FixedRules
 Key = tuple[str, str]
 Autorestart = Literal["never", "unexpected", "always", "random"]
 
+#: The first seed that generates every kind of rule, check, command and fault. Lower seeds keep
+#: their simpler scenarios, because regression tests and mutants replay them.
+FIRST_FULL_SEED: Final = 3000
 #: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
 BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
 BASIC_FAILURE_STRATEGIES: Final = tuple(RunningFailureStrategy)[:4]
