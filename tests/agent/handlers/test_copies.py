@@ -30,12 +30,12 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
     text = f"<root>{application}{'' if rule is None else program}</application></root>"
     rules, _ = parse_rules(text.encode(), "rules.xml", ("alpha", "beta"))
     status: Any = perform(replace(context, rules=rules), "get_status", [])
-    board: Any = perform(replace(context, rules=rules), "get_board", [])
+    summary: Any = perform(replace(context, rules=rules), "get_board", [])
     present = sum(info.state in PRESENT_STATES for info in infos.values())
     usual = {"expected": present} if present and rule is not None else {}
-    listed = board["copies"].get("web:db", usual)
+    listed = summary["copies"].get("web:db", usual)
     assert listed.get("expected") == status["copies"]["web:db"].get("expected")
-    assert ("web" in board["managed"]) == (rule is not None)
+    assert ("web" in summary["managed"]) == (rule is not None)
     return status["copies"]["web:db"]
 
 
@@ -79,6 +79,6 @@ def test_summary_lists_only_the_processes_with_unusual_numbers() -> None:
     usual = [ProcessOnAddress("alpha", replace(RUNNING, name=f"p{n}")) for n in range(100)]
     starting = replace(RUNNING, state=ProcessState.STARTING)
     mixed = [ProcessOnAddress("alpha", RUNNING), ProcessOnAddress("beta", starting)]
-    board: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_board", [])
-    assert sorted(board["copies"]) == ["web:db"]
-    assert board["copies"]["web:db"]["running"] == 1
+    summary: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_board", [])
+    assert sorted(summary["copies"]) == ["web:db"]
+    assert summary["copies"]["web:db"]["running"] == 1

@@ -85,8 +85,8 @@ class ViewTable(ABC, Generic[Row]):
     def subject(self, row: Row) -> Subject: ...
 
     def rank(self, row: Row, title: str) -> Rank:
-        """Return the value of an existing row in one of the `sortable` columns."""
-        raise NotImplementedError
+        """Return the value of an existing row in one of the `sortable` columns, or None."""
+        return None
 
     def problem_rows(self) -> Collection[Row]:
         """Return the rows that have a problem. By default, all rows do."""

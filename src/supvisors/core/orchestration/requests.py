@@ -38,7 +38,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState, StartingStrategy
-from supvisors.patterns import PatternError, compile_pattern
+from supvisors.patterns import OWN_GROUPS, PatternError, compile_pattern
 from supvisors.runs import Phase
 
 #: The requests that any director carries out by itself, even without a master.
@@ -55,8 +55,6 @@ _PLACING: Final = frozenset(
         CauseKind.MOVE,
     }
 )
-#: The groups of the agent and the HTTP server, which no pattern matches.
-_OWN_GROUPS: Final = ("supvisors", "supvisors_http")
 
 _Records = Iterator[DesiredState]
 
@@ -267,7 +265,7 @@ class Requests:
             raise RequestRejectedError(
                 "BAD_ARGUMENTS", rejections.bad_pattern(text, error)
             ) from None
-        processes = (each for each in self._processes if each.group not in _OWN_GROUPS)
+        processes = (each for each in self._processes if each.group not in OWN_GROUPS)
         found = [each for each in processes if pattern.matches(each.namespec)]
         if not found:
             problem = (
