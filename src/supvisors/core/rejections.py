@@ -28,8 +28,15 @@ def unmet_requirement(namespec: str, entry: str, state: str) -> str:
     """
     return (
         f"{namespec} cannot start, because it requires {entry}, which {state}. Nothing was started "
-        f"or stopped. Hint: run 'supvisors start {entry}' first, or 'supvisors why {entry}' to see "
-        "why it is not ready"
+        f"or stopped. Hint: {meet_requirement(entry)}"
+    )
+
+
+def meet_requirement(entry: str) -> str:
+    """Return the hint for an entry of `requires` that is not about to be met."""
+    return (
+        f"run 'supvisors why {entry}' to see why it is not ready. If it is stopped, run 'supvisors "
+        f"start {entry}'; if it is unknown, correct 'requires' in the rules"
     )
 
 

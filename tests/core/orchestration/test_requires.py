@@ -132,6 +132,21 @@ def test_rejects_a_restart_whose_entry_is_stopped(
     assert cluster.core.view().intents == intents
 
 
+def test_start_all_starts_the_other_applications_and_reports_the_blocked_program() -> None:
+    rules = {"shop:web": service("store"), "store:db": service(), "mail:queue": service()}
+    cluster = ManagedCluster(rules, {"mail": ApplicationRule(2)})
+    cluster.run_for(2)
+    cluster.ask_master("stop_all_applications")
+    cluster.set_intent("disabled", "store:db")
+    cluster.run_for(2)
+    request = cluster.ask_master("restart_sequence")
+    assert cluster.run_for(2) == ["start mail:queue at beta"]
+    response = cluster.response(request)
+    assert response is not None
+    assert response.fault == "ABNORMAL_TERMINATION"
+    assert "requires store, which is not ready: store:db is STOPPED and disabled" in response.text
+
+
 def test_accepts_a_start_that_also_starts_the_entry() -> None:
     rules = {"shop:app": service(":db"), "shop:db": service(), "shop:log": service(sequence=2)}
     cluster = ManagedCluster(rules, {"shop": ApplicationRule(0)})

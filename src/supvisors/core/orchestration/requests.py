@@ -144,7 +144,8 @@ class Requests:
         if arriving := [record.name for record in records if record.move.timestamp]:
             self._check_fit_together(arriving, cause.address)
         self._check_placement(records, cause)
-        if self._reconciler.requirements.index.dependents:
+        # In `start --all`, a blocked program must not keep the other applications from starting.
+        if self._reconciler.requirements.index.dependents and cause.kind is not CauseKind.START_ALL:
             self._check_requirements(records, timestamp)
         return records
 

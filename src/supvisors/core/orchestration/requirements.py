@@ -18,7 +18,7 @@ from supvisors.core.reconciler.requires import (
     process_standing,
     slot_standing,
 )
-from supvisors.core.records import Key
+from supvisors.core.records import Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -174,6 +174,8 @@ class RequirementTracker:
         if process is None or process.status is None:
             return "is not configured on any known host"
         state = process.status.state.name
+        if not process.alive and self._slots.slot(slot_key(name)).desired.is_disabled:
+            state += " and disabled"
         for address in process.alive[:1]:
             report = self._reports.of(name).get(address.name)
             host = self._slots.hosts.get(address.name)
