@@ -145,6 +145,19 @@ def test_a_console_application_starts_on_the_host_that_asked_for_it(tmp_path: Pa
 
 
 @pytest.mark.long("live-long")
+def test_here_follows_the_rules_of_an_application_without_a_start_sequence(tmp_path: Path) -> None:
+    rules = """<root><application name="pool">
+      <program pattern=""><addresses>left</addresses></program></application></root>"""
+    written = programs({"pool": ("one", "two")})
+    with managed(tmp_path, rules, written=written, names=("server", "left")) as hosts:
+        hosts.start()
+        refused = run("-c", hosts.by_name["server"].conf, "start", "pool", "--here")
+        assert "LOCAL allows only server" in " ".join(refused.stderr.split())
+        supvisors(hosts, "left", "start", "pool", "--here")
+        assert copies(hosts, "pool:one") == copies(hosts, "pool:two") == ["left"]
+
+
+@pytest.mark.long("live-long")
 def test_local_is_the_console_and_not_the_director_that_relays_its_command(tmp_path: Path) -> None:
     rules = CONSOLE.replace("left, right", "server, left")
     options = "cluster = star\ndirectors = server\nconsoles = left"

@@ -48,9 +48,12 @@ def check_selection(name: str, alternatives: Mapping[str, bool]) -> None:
 
 
 def is_application(supervisord: Server, name: str) -> bool:
-    """Return whether a name is an application with a start order, and not a plain program."""
-    is_ordered = not is_process(resolve(supervisord, name))
-    return is_ordered and expand(supervisord, name) != [f"{name}:{name}"]
+    """Return whether a name is an application in the rules, and not a plain program."""
+    if is_process(name):
+        return False
+    rules = server.call_rpc(supervisord, "get_process_rules", as_namespec(name))
+    is_managed = any(rule["managed"] for rule in rules)
+    return is_managed and expand(supervisord, name) != [f"{name}:{name}"]
 
 
 def expand(supervisord: Server, name: str) -> list[str]:
