@@ -167,6 +167,16 @@ def test_a_restart_with_local_on_an_ineligible_host_stops_nothing(rule: Applicat
     assert cluster.run_for(2) == []
 
 
+def test_why_blames_local_and_not_the_capacity_of_a_host_that_could_take_the_application() -> None:
+    rules = {name: replace(rule, addresses=("beta",)) for name, rule in SHOP.items()}
+    cluster = ManagedCluster(rules, {"shop": replace(TOGETHER, start_sequence=0)})
+    request = cluster.ask_master("start_application", "shop", strategy="LOCAL")
+    assert cluster.run_for(2) == []
+    assert "give the command on another host" in failure_of(cluster, request)
+    places = dict(cluster.why(DB).places)
+    assert places["beta"] == "is not the host that the starting strategy LOCAL allows"
+
+
 def with_strategies(*strategies: RunningFailureStrategy) -> ManagedCluster:
     rules = {
         name: replace(rule, running_failure_strategy=strategy)

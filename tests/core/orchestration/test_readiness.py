@@ -50,6 +50,15 @@ def test_why_and_plans_name_the_check_that_a_start_sequence_waits_for() -> None:
     assert cluster.commands() == ["start shop:web at alpha"]
 
 
+def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> None:
+    cluster = started(db=ProcessRule(start_sequence=1, liveness=CHECK))
+    checked(cluster, "shop:db", "alpha", CheckOutcome.FAILED)
+    why = cluster.nodes["beta"].core.why("shop:db")
+    assert why is not None
+    assert "It is now UNHEALTHY (connection refused)" in why.slots[0].text
+    assert "at most five times in ten minutes" in why.slots[0].hint
+
+
 @pytest.mark.parametrize("outcome", [CheckOutcome.PASSED, CheckOutcome.LATE])
 @pytest.mark.parametrize("action", ["start_process", "restart_process", None])
 def test_start_waits_for_the_result_of_the_check(

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
+from supvisors.core import rejections
 from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES, RESTART_INTERVAL_S
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
@@ -30,6 +31,7 @@ from supvisors.model import (
     BY_COMMAND,
     NO_INDEX,
     ConciliationStrategy,
+    HealthState,
     ProcessRule,
     RunningFailureStrategy,
 )
@@ -72,9 +74,11 @@ _FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
-_MEET: Final = (
-    "run 'supvisors why {subject}' to see why it is not ready, or 'supvisors start {subject}' to "
-    "start it"
+_MEET: Final = rejections.meet_requirement("{subject}")
+_NOT_LOCAL: Final = "give the command on another host, or choose another strategy with --strategy"
+_UNHEALTHY: Final = (
+    "run 'supvisors tail {name} --address {host}' to see its output. Its host restarts it at most "
+    "five times in ten minutes, and otherwise leaves it running"
 )
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
@@ -314,7 +318,7 @@ def _until(slot: Slot) -> str:
 
 
 def _caveat(cluster: Cluster, outcome: Outcome) -> str:
-    """Return extra sentences if a ready program has duplicates or an unreachable host, or ''."""
+    """Return extra sentences if a program that has started has a problem, or ''."""
     if duplicates := _duplicates(outcome):
         strategy = cluster.conciliation_strategy
         text = f". It also runs on {', '.join(duplicates)}, although its rule allows only one copy"
@@ -324,7 +328,19 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
     is_running = outcome.status.state is State.READY and outcome.slot.live_runs
     if is_running and cluster.host(_host(outcome)).state is HostState.UNREACHABLE:
         return ". That host does not report, so this is the last known state"
+    if run := _unhealthy_run(outcome):
+        return (
+            f". It is now UNHEALTHY ({run.health_reason}); health restarts: {run.health_restarts}"
+        )
     return ""
+
+
+def _unhealthy_run(outcome: Outcome) -> Run | None:
+    """Return the report of a program that has started and then failed its liveness check."""
+    slot = outcome.slot
+    is_ready = outcome.status.state is State.READY
+    run = slot.reported(slot.run) if is_ready and slot.run is not None else None
+    return run if run is not None and run.health is HealthState.UNHEALTHY else None
 
 
 def _duplicates(outcome: Outcome) -> list[str]:
@@ -351,6 +367,10 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
     if _is_excluded(cluster, outcome):
         text = _PLACES
+    if not text and _unhealthy_run(outcome):
+        text = _UNHEALTHY
+    if status.reason is Reason.NO_HOST_FITS and status.subject and status.cause.request:
+        text = _NOT_LOCAL
     if text == _RECOVER and status.subject not in cluster.hosts:
         text = _START  # the host was removed from the cluster
     if text == _RECOVER and not set(slot.candidates) - {status.subject}:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -264,8 +265,11 @@ class Views:
             outcome = self._reconciler.get(key)
             slot = outcome.slot if outcome else self._slots.slot(key)
             failed_hosts = explain.failed_hosts_of(outcome) if outcome else ()
+            is_foreign = outcome is not None and _local_host(outcome) not in ("", address.name)
+            if is_foreign and not slot.home:
+                slot = replace(slot, home=None)  # LOCAL may be the only reason that it has no home
             why = _why_not(cluster, slot, process, address, failed_hosts)
-            if not why and outcome and _local_host(outcome) not in ("", address.name):
+            if not why and is_foreign:
                 why = "is not the host that the starting strategy LOCAL allows"
             places.append((address.name, why))
         newest = process.newest_info
