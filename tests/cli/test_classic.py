@@ -260,4 +260,5 @@ def test_migrate_fails_and_lists_the_fix_if_an_option_has_no_equivalent() -> Non
     done = run("migrate", "--json", classic_conf("synchro_options = STRICT\nauto_fence = on\n"))
     result = json.loads(done.stdout)
     assert (done.returncode, result["options"]) == (1, {"auto_fence": "on"})
+    assert "these steps are incomplete" in result["steps"][0]
     assert any("Add TIMEOUT" in step for step in result["steps"])

@@ -290,7 +290,8 @@ def _http_error(error: ProtocolError, server: Server, transport: _Transport) -> 
     if error.errcode == UNAUTHORIZED and not server.file:
         return CommandError(
             f"supervisord at {server.url} requires a valid username and password",
-            "set SUPVISORS_USERNAME and SUPVISORS_PASSWORD in the environment",
+            "set SUPVISORS_USERNAME and SUPVISORS_PASSWORD in the environment to the values in its "
+            "[inet_http_server] or [unix_http_server]",
         )
     if error.errcode == UNAUTHORIZED:
         return CommandError(

@@ -157,7 +157,10 @@ class Translation:
                     "without TIMEOUT, startup would wait for hosts without a time limit, but it "
                     "always ends after synchro_timeout"
                 )
-                hint = "Add TIMEOUT, and set quorum to the number of hosts that must be present"
+                hint = (
+                    "Add TIMEOUT, and set quorum to the number of hosts that must be present. If "
+                    "there is a core, count only its hosts"
+                )
                 problems.append(self._problem("synchro_options", problem, hint))
         if self._ignored:
             file, line = self._where(self._ignored[0])

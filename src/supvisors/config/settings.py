@@ -249,7 +249,7 @@ def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
         reader.add_error(
             "quorum",
             f"the quorum is larger than the number of {voters}, which is {count}",
-            f"Use a number up to {count}, for example: quorum = {default_quorum(count)}",
+            f"Use a number up to {count}, for example: quorum = {count // 2 + 1}",
         )
 
 

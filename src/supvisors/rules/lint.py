@@ -69,7 +69,7 @@ def _check_requires(
         if known is None:
             hint = name_hint(group, processes, "groups")
         elif name and name not in known:
-            hint = name_hint(name, known, "processes")
+            hint = name_hint(entry, (f"{group}:{each}" for each in known), "processes")
         else:
             continue
         problem = f"this host does not have {entry}, and starts wait until some host runs it"

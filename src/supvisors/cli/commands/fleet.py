@@ -207,7 +207,8 @@ def _print_checks(results: dict[str, Any]) -> None:
 
 
 def _check_lines(found: Any) -> Iterator[str]:
-    yield from (f"{each['severity']}: {each['text']}" for each in found["findings"])
+    for each in found["findings"]:
+        yield f"{'error' if each['severity'] == 'fault' else each['severity']}: {each['text']}"
     if found["ok"]:
         yield "OK"
 

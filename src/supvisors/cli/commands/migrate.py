@@ -188,7 +188,12 @@ def _rules_need_classic_list(settings: Settings) -> bool:
 
 def _manual_steps(reading: ParsedConf, settings: Settings | None) -> Iterator[str]:
     context = reading.classic
-    if settings is not None and _rules_need_classic_list(settings):
+    if settings is None:
+        yield (
+            "First fix the errors below, and run this command again. Until then the section and "
+            "these steps are incomplete."
+        )
+    elif _rules_need_classic_list(settings):
         yield (
             "First replace each rules file with the output of 'supvisors migrate --rules FILE "
             f"{reading.file}'. The rules name hosts as host or host:port, which only "

@@ -236,7 +236,8 @@ class Slots:
         for label in self._processes.rules.labels:
             if label not in self.labelled:
                 yield (
-                    f"the rules use the label @{label}, which no host has. Hint: add it to the "
+                    f"the rules use the label @{label}, which no host has. Hint: if a host with "
+                    "this label has never connected, start it. Otherwise add the label to the "
                     "option 'labels' of a host and restart that supervisord, or correct the name "
                     "in the rules"
                 )
