@@ -256,7 +256,7 @@ def _is_repair(found: list[Cause], since_s: float) -> bool:
 
 
 def check_stop_order(cluster: Cluster, causes: Causes, report: Report) -> None:
-    """Check that an application stops in descending order of its stop sequences."""
+    """Check that an application stops in descending stop sequence, and dependents first."""
     for slot in cluster.slots:
         for run in slot.runs:
             found = causes.of_stop.get(run)
@@ -264,7 +264,8 @@ def check_stop_order(cluster: Cluster, causes: Causes, report: Report) -> None:
                 continue
             since_s = min(cause.at_s for cause in found)
             for other in cluster.members(slot.application):
-                if other.rule.stop_rank > slot.rule.stop_rank:
+                is_dependent = slot.program in cluster.required_programs(other)
+                if (other.rule.stop_rank, is_dependent) > (slot.rule.stop_rank, False):
                     _check_has_stopped(cluster, other, run, since_s, report)
 
 
@@ -351,7 +352,7 @@ def _ahead_in_sequence(cluster: Cluster, slot: Slot, found: list[Cause], at_s: f
     return [
         other
         for name in command.targets
-        if places[name] < places[slot.application]
+        if name != slot.application
         and not any(
             each is not command
             and each.issued_s <= at_s
@@ -360,6 +361,8 @@ def _ahead_in_sequence(cluster: Cluster, slot: Slot, found: list[Cause], at_s: f
             for each in member.commands
         )
         for other in cluster.members(name)
+        for is_dependent in [is_stop and slot.program in cluster.required_programs(other)]
+        if (places[name], -is_dependent) < (places[slot.application], 0)
     ]
 
 

@@ -108,19 +108,15 @@ MUTANTS = (
         "(stops and run.awaits",
         "(False and run.awaits",
     ),
-    Mutant("reconcile", "readiness_rolling_restart_late", "if run.was_late and", "if False and"),
+    Mutant("status", "readiness_rolling_restart_late", "and run.skipped_for", "and False"),
+    Mutant("reconcile", "rolling_restart_fails", "return has_failed or", "return"),
     Mutant(
         "reconcile",
         "readiness_rolling_restart_repeated",
         "not _is_outdated_and_late(outcomes[each])",
         "0",
     ),
-    Mutant(
-        "reconcile",
-        "readiness_rolling_restart_overridden",
-        "run.cause or status.state is State.OUTDATED",
-        "run.cause",
-    ),
+    Mutant("reconcile", "readiness_rolling_restart_overridden", " or run.was_late", ""),
     Mutant("reconcile", "readiness_drain_late", " or _is_outdated_and_late(outcome)", ""),
     Mutant("reconcile", "requires_waits", " or _awaiting_requirement(outcome)", ""),
     Mutant("reconcile", "requires_blocked", "if unmet.is_expected else State.BLOCKED", ""),
@@ -803,7 +799,10 @@ MUTANTS = (
         "pass",
     ),
     Mutant(
-        "reconcile", "rolling_restart_fails", "outcomes = _apply_rolling_failure(outcomes)", "pass"
+        "reconcile",
+        "rolling_restart_supervisord_killed",
+        "outcomes = _apply_rolling_failure(outcomes)",
+        "pass",
     ),
     Mutant(
         "reconcile",
@@ -901,14 +900,14 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "rolling_restart_ignores_earlier_failure",
-        " and status.cause in (run.stop_requested, run.cause)",
+        " or status.cause not in (run.stop_requested, run.cause)",
         "",
     ),
     Mutant(
         "reconcile",
         "rolling_restart_supervisord_killed",
-        "status.cause in (run.stop_requested, run.cause)",
-        "status.cause == run.cause",
+        "run is None or status.cause not in (run.stop_requested, run.cause)",
+        "run is None or status.cause != run.cause",
     ),
     Mutant("reconcile", "rolling_restart_supervisord_killed", " or is_without_host", ""),
     Mutant("reconcile", "conflict_keep_chosen_copy", "if is_moved_away(slot, run):", "if False:"),

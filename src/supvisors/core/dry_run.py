@@ -27,14 +27,13 @@ from supvisors.core.reconciler.model import (
     Unmet,
 )
 from supvisors.core.reconciler.reconcile import reconcile
-from supvisors.core.reconciler.requires import entries_of, resolve
+from supvisors.core.reconciler.requires import entries_of, requirements_of, resolve
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import CauseKind
 from supvisors.core.view import ClusterView
 from supvisors.model import (
     FAILED_HEALTH,
     AddressState,
-    ApplicationRule,
     ConciliationStrategy,
     HealthState,
     namespec,
@@ -53,12 +52,6 @@ _UNTHROTTLED: Final = -(2**62)
 _NEVER_SIMULATED: Final = frozenset(
     {Reason.CRASHED, Reason.START_FAILED, Reason.RESTART_LIMIT, Reason.NOT_READY}
 )
-_Order = Callable[[ApplicationRule], int]
-#: For the requests that concern all applications, the sort key that gives their sequence.
-_APPLICATION_ORDERS: Final[dict[str, _Order]] = {
-    "restart_sequence": lambda rule: rule.start_sequence,
-    "stop_all_applications": lambda rule: -rule.stop_rank,
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +93,7 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
         simulation = _Simulation(cluster, applications)
         return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
     request = replace(request, by=_REQUEST_ID, console=request.console or view.local)
-    simulation = _Simulation(*snapshot(request), _APPLICATION_ORDERS.get(request.action))
+    simulation = _Simulation(*snapshot(request), request.action)
     if request.action == "stop_process":
         return _stop_at_once(view, request)
     if (
@@ -210,19 +203,28 @@ def _why_no_master(view: ClusterView, lost: str) -> str:
     return ""
 
 
+def _places(action: str, applications: Sequence[Application]) -> dict[str, tuple[int, ...]]:
+    """Return the sort key of each application for `start --all` or `stop --all`, otherwise {}."""
+    if action == "restart_sequence":
+        return {each.record.name: (each.rule.start_sequence,) for each in applications}
+    if action != "stop_all_applications":
+        return {}
+    stop_order = requirements_of(applications).stop_order
+    orders = {each.record.name: stop_order(each.record.name) for each in applications}
+    return {name: (-rank, -depth) for name, (rank, depth) in orders.items()}
+
+
 class _Simulation:
     """An in-memory model of a master and its hosts.
 
     Args:
-        order: for a request that concerns all applications, the sort key of their sequence.
+        action: that of the simulated request, or '' for an event.
     """
 
     def __init__(
-        self, cluster: Cluster, applications: Sequence[Application], order: _Order | None = None
+        self, cluster: Cluster, applications: Sequence[Application], action: str = ""
     ) -> None:
-        self._places = (
-            {each.record.name: order(each.rule) for each in applications} if order else {}
-        )
+        self._places = _places(action, applications)
         self.hosts = {
             name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
         }
@@ -275,7 +277,7 @@ class _Simulation:
         while names:
             resolved = resolve(self._cluster, list(self._applications.values()), reconcile)
             self._applications = {each.record.name: each for each in resolved}
-            names.sort(key=lambda name: self._places.get(name, 0))
+            names.sort(key=lambda name: self._places.get(name, ()))
             before = dict(self._applications), dict(self._busy)
             commands = [command for name in names for command in self._reconcile(name, step)]
             yield from commands

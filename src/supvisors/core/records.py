@@ -213,6 +213,7 @@ class RunRecord:
         stop_wait_s: for a self-fenced run, its `stopwaitsecs`. A new master may have no report.
         was_late: it has missed the deadline of its readiness check, so its start has failed. It
             may have become ready since.
+        skipped_for: the program whose failed start ended a rolling restart before this run's turn.
     """
 
     address: str
@@ -231,6 +232,7 @@ class RunRecord:
     stop_wait_s: int = 0
     awaits_readiness: bool = False
     was_late: bool = False
+    skipped_for: str = ""
 
     @property
     def is_active(self) -> bool:

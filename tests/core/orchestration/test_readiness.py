@@ -50,6 +50,39 @@ def test_why_and_plans_name_the_check_that_a_start_sequence_waits_for() -> None:
     assert cluster.commands() == ["start shop:web at alpha"]
 
 
+@pytest.mark.parametrize("action", ["stop_process", "restart_process", "rolling_restart"])
+def test_rolling_restart_stays_ended_after_a_command_for_the_late_program(
+    action: RequestAction,
+) -> None:
+    cluster = started(db=DB, web=WEB)
+    checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
+    cluster.request("beta", "rolling_restart", "shop:db", "shop:web")
+    cluster.seconds(2)
+    checked(cluster, "shop:db", "alpha", CheckOutcome.LATE)
+    (response,) = cluster.responses("beta")
+    assert "shop:web: it was not restarted" in response.text
+    cluster.commands()
+    cluster.request("beta", action, "shop:db")
+    cluster.seconds(2)
+    if action != "stop_process":
+        checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
+    commands = cluster.commands()
+    assert commands
+    assert not any("shop:web" in command for command in commands)
+
+
+def test_drain_moves_a_program_that_a_failed_rolling_restart_has_skipped() -> None:
+    cluster = started(db=replace(DB, required=False, addresses=("gamma",)), web=WEB)
+    checked(cluster, "shop:db", "gamma", CheckOutcome.PASSED)
+    cluster.request("beta", "rolling_restart", "shop:db", "shop:web")
+    cluster.seconds(2)
+    checked(cluster, "shop:db", "gamma", CheckOutcome.LATE)
+    cluster.commands()
+    cluster.request("beta", "drain", "alpha")
+    cluster.seconds(2)
+    assert cluster.commands() == ["stop shop:web at alpha", "start shop:web at beta"]
+
+
 def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> None:
     cluster = started(db=ProcessRule(start_sequence=1, liveness=CHECK))
     checked(cluster, "shop:db", "alpha", CheckOutcome.FAILED)

@@ -132,6 +132,22 @@ def test_rejects_a_restart_whose_entry_is_stopped(
     assert cluster.core.view().intents == intents
 
 
+@pytest.mark.parametrize("action", ["stop_all_applications", "shutdown"])
+@pytest.mark.parametrize("dependent", ["shop:web", "yard:web"])
+def test_dependent_application_stops_first_if_the_stop_sequences_are_equal(
+    action: RequestAction, dependent: str
+) -> None:
+    cluster = ManagedCluster({dependent: service("store:db"), "store:db": service()})
+    cluster.run_for(2)
+    request = Request("stop_all_applications")
+    planned = try_request(cluster.core.view(), cluster.core.snapshot, request).commands
+    assert [(each.step, each.namespec) for each in planned] == [(1, dependent), (2, "store:db")]
+    cluster.ask_master(action)
+    assert cluster.pending() == [f"stop {dependent} at beta"]
+    cluster.execute_first()
+    assert cluster.pending() == ["stop store:db at beta"]
+
+
 def test_start_all_starts_the_other_applications_and_reports_the_blocked_program() -> None:
     rules = {"shop:web": service("store"), "store:db": service(), "mail:queue": service()}
     cluster = ManagedCluster(rules, {"mail": ApplicationRule(2)})

@@ -122,7 +122,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     ),
     (State.READY, Reason.REQUIREMENT): (
         "it keeps running on {host} despite '{cause}', because it could not start again: it "
-        "requires {subject}, which {entry}",
+        "requires {subject}, which {entry}. It is replaced as soon as that is ready",
         _MEET,
     ),
     (State.OUTDATED, Reason.REQUIREMENT): (
@@ -328,19 +328,18 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
     is_running = outcome.status.state is State.READY and outcome.slot.live_runs
     if is_running and cluster.host(_host(outcome)).state is HostState.UNREACHABLE:
         return ". That host does not report, so this is the last known state"
-    if run := _unhealthy_run(outcome):
-        return (
-            f". It is now UNHEALTHY ({run.health_reason}); health restarts: {run.health_restarts}"
-        )
+    if run := _unready_run(outcome):
+        restarts = f"; health restarts: {run.health_restarts}" if run.health_restarts else ""
+        return f". It is now {run.health.name}{_last_failure(run)}{restarts}"
     return ""
 
 
-def _unhealthy_run(outcome: Outcome) -> Run | None:
-    """Return the report of a program that has started and then failed its liveness check."""
+def _unready_run(outcome: Outcome) -> Run | None:
+    """Return the report of a program whose start is over, if its current process is not READY."""
     slot = outcome.slot
-    is_ready = outcome.status.state is State.READY
-    run = slot.reported(slot.run) if is_ready and slot.run is not None else None
-    return run if run is not None and run.health is HealthState.UNHEALTHY else None
+    is_started = outcome.status.state is State.READY
+    run = slot.reported(slot.run) if is_started and slot.run is not None else None
+    return run if run and run.health not in (HealthState.NONE, HealthState.READY) else None
 
 
 def _duplicates(outcome: Outcome) -> list[str]:
@@ -367,7 +366,7 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
     if _is_excluded(cluster, outcome):
         text = _PLACES
-    if not text and _unhealthy_run(outcome):
+    if not text and (run := _unready_run(outcome)) and run.health is HealthState.UNHEALTHY:
         text = _UNHEALTHY
     if status.reason is Reason.NO_HOST_FITS and status.subject and status.cause.request:
         text = _NOT_LOCAL

@@ -53,8 +53,8 @@ ORDERED_SLOTS_MAX: Final = 64
 _STARTING: Final = "starting"
 _STOPPING: Final = "stopping"
 _MOVING: Final = "moving"
-#: The activity of an application, and its start or stop sequence.
-_Activity = tuple[str, int]
+#: The activity of an application, and its place in the start or stop order.
+_Activity = tuple[str, int, int]
 
 
 @dataclass(slots=True)
@@ -191,7 +191,7 @@ class Reconciler:
             tuple(self._slot(key, extra) for key in keys),
             self._slots.is_managed(name),
             self._earlier_application(name),
-            next((each for each in self._busy.get((_MOVING, 0), ()) if each != name), ""),
+            next((each for each in self._busy.get((_MOVING, 0, 0), ()) if each != name), ""),
         )
 
     @property
@@ -202,12 +202,12 @@ class Reconciler:
     @property
     def is_starting(self) -> bool:
         """Whether the automatic start of an application is in progress."""
-        return any(activity == _STARTING for activity, _ in self._busy)
+        return any(activity == _STARTING for activity, _, _ in self._busy)
 
     @property
     def is_stopping(self) -> bool:
         """Whether an application is still stopping for a cluster restart or shutdown."""
-        return any(activity == _STOPPING for activity, _ in self._busy)
+        return any(activity == _STOPPING for activity, _, _ in self._busy)
 
     @property
     def is_up_to_date(self) -> bool:
@@ -305,10 +305,10 @@ class Reconciler:
 
     def _queue_order(self, name: str) -> _Activity:
         """Return a sort key that puts an application after those that it may have to wait for."""
-        rule = self._slots.application_rule(name)
         if self._slots.stops_in_sequence(name):
-            return _STOPPING, -rule.stop_rank
-        return _STARTING, rule.start_sequence
+            rank, depth = self.requirements.index.stop_order(name)
+            return _STOPPING, -rank, -depth
+        return _STARTING, self._slots.application_rule(name).start_sequence, 0
 
     # --- evaluation ------------------------------------------------------------------------
 
@@ -607,16 +607,17 @@ class Reconciler:
         if status.state not in IN_PROGRESS:
             return None
         if self._slots.ending is not None or status.cause.kind is CauseKind.STOP_ALL:
-            return _STOPPING, rule.stop_rank
+            return _STOPPING, *self.requirements.index.stop_order(application.record.name)
         if status.cause.kind in AUTOMATIC_STARTS and rule.start_sequence > 0:
-            return _STARTING, rule.start_sequence
-        return (_MOVING, 0) if status.cause.kind in EVACUATIONS else None
+            return _STARTING, rule.start_sequence, 0
+        return (_MOVING, 0, 0) if status.cause.kind in EVACUATIONS else None
 
     def _earlier_application(self, name: str) -> str:
         rule = self._slots.application_rule(name)
         stops = bool(self._busy) and self._slots.stops_in_sequence(name)
-        for (activity, order), names in self._busy.items():
-            if activity == _STOPPING and order > rule.stop_rank and stops:
+        stop_order = self.requirements.index.stop_order
+        for (activity, order, depth), names in self._busy.items():
+            if activity == _STOPPING and stops and (order, depth) > stop_order(name):
                 return next(reversed(names))
             if activity == _STARTING and order < rule.start_sequence and not stops:
                 return next(reversed(names))
@@ -683,10 +684,12 @@ def _class_of(outcome: Outcome) -> Hashable:
     return (
         (rule.start_sequence, rule.stop_rank, rule.required, rule.wait_exit, slot.replica != ""),
         (rule.starting_failure_strategy, rule.running_failure_strategy, slot.requires_depth),
-        (slot.desired.generation, slot.desired.is_stopped, slot.desired.is_disabled),
+        (slot.desired.generation, slot.desired.restart.timestamp),
+        (slot.desired.is_stopped, slot.desired.is_disabled),
         (own.state, own.reason, own.cause.kind, own.cause.timestamp),
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
-        run and (run.awaits_readiness, run.was_late, run.was_late and run.cause.timestamp),
+        run and (run.has_started, run.awaits_readiness, run.was_late),
+        run and run.cause.at_a_time and run.cause.timestamp,
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

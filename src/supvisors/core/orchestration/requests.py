@@ -200,8 +200,8 @@ class Requests:
 
     def _stop_all(self, request: Request, cause: Cause) -> _Records:
         """Stop the managed applications. The records are in sequence, as in `_start_all`."""
-        rules = {name: self._slots.application_rule(name) for name in self._managed_applications()}
-        for name in sorted(rules, key=lambda each: -rules[each].stop_rank):
+        stop_order = self._reconciler.requirements.index.stop_order
+        for name in sorted(self._managed_applications(), key=stop_order, reverse=True):
             yield DesiredState(name, stop=cause)
         for pattern in self._processes.rules.patterns:
             yield DesiredState(pattern_scope(pattern), stop=cause)

@@ -41,7 +41,7 @@ from supvisors.core.reconciler.observe import (
     with_self_fence,
 )
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
-from supvisors.core.records import NO_CAUSE, Assignment, Cause, CauseKind, RunRecord
+from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
 from supvisors.runs import ACTIVE_PHASES, Phase
 
@@ -56,6 +56,10 @@ AUTOMATIC_STARTS: Final = frozenset(
     }
 )
 _DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
+#: The failures that are due to a program, and not to the absence of a host.
+_OWN_FAILURES: Final = frozenset(
+    {Reason.START_FAILED, Reason.NOT_READY, Reason.CRASHED, Reason.RESTART_LIMIT}
+)
 
 
 def reconcile(cluster: Cluster, application: Application) -> Result:
@@ -75,6 +79,8 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     if cluster.may_act and application.is_managed:
         endings = cluster_end.endings(cluster, application, outcomes)
         application, outcomes = _next_round(cluster, application, outcomes)
+    if cluster.may_act:
+        outcomes = _end_rolling_restarts(cluster, application, outcomes)
     if is_colocated:
         outcomes = homes.confine(cluster, application, outcomes)
 
@@ -140,6 +146,37 @@ def _update_halts(
         slot = rounds.update_halt(cluster, application, outcome)
         result.append(outcome if slot is outcome.slot else replace(outcome, slot=slot))
     return result
+
+
+def _end_rolling_restarts(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> list[Outcome]:
+    """Let the remaining runs of a rolling restart satisfy it, once a replacement fails to start.
+
+    This is stored, so that no later command for the failed program can resume the restart.
+    """
+    failed = {
+        run.cause: outcome.slot.namespec
+        for outcome in outcomes
+        if (run := outcome.slot.run) and run.cause.at_a_time and _has_failed_to_start(outcome, run)
+    }
+    result = list(outcomes)
+    for index, outcome in enumerate(outcomes if failed else ()):
+        slot = outcome.slot
+        restart = slot.desired.restart
+        if slot.assignment is None or restart not in failed:
+            continue
+        run = slot.assignment.run
+        if run.is_active and run.generation < restart.timestamp:
+            run = replace(run, generation=restart.timestamp, skipped_for=failed[restart])
+            slot = replace(slot, assignment=replace(slot.assignment, run=run))
+            (result[index],) = _own_statuses(cluster, application, [slot])
+    return result
+
+
+def _has_failed_to_start(outcome: Outcome, run: RunRecord) -> bool:
+    has_failed = outcome.status.reason in _OWN_FAILURES and not outcome.slot.is_ready(run)
+    return has_failed or run.was_late
 
 
 # --- step 4 --------------------------------------------------------------------------------
@@ -320,8 +357,8 @@ def _is_switched_off_job(outcome: Outcome) -> bool:
 
 
 def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
-    """Pause a rolling restart while a program that it has stopped cannot start again."""
-    failed = {cause: each for each in outcomes if (cause := _failed_replacement(each)).at_a_time}
+    """Pause a rolling restart while a program that it has stopped is down, or has no host."""
+    failed = {outcome.status.cause: outcome for outcome in filter(_fails_rolling_restart, outcomes)}
     return [
         replace(
             outcome,
@@ -338,18 +375,13 @@ def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
     ]
 
 
-def _failed_replacement(outcome: Outcome) -> Cause:
-    """Return the command or event whose replacement of a program has failed, or `NO_CAUSE`."""
+def _fails_rolling_restart(outcome: Outcome) -> bool:
     run = outcome.slot.run
     status = outcome.status
-    if run is None:
-        return NO_CAUSE
-    # This holds even if the run has become ready since, or waits for a later command's turn.
-    if run.was_late and (status.cause == run.cause or status.state is State.OUTDATED):
-        return run.cause
+    if run is None or status.cause not in (run.stop_requested, run.cause):
+        return False
     is_without_host = status.state is State.ABSENT and status.reason is Reason.HOST_UNREACHABLE
-    is_down = status.state in _DOWN_FOR_NOW or is_without_host
-    return status.cause if is_down and status.cause in (run.stop_requested, run.cause) else NO_CAUSE
+    return status.cause.at_a_time > 0 and (status.state in _DOWN_FOR_NOW or is_without_host)
 
 
 # --- step 5 --------------------------------------------------------------------------------
@@ -418,7 +450,8 @@ def _duplicate_stop_cause(
         is_earlier_round = run.round < application.record.round
         return application.record.cause if is_earlier_round else slot.desired.restart
     # A drain need not move a duplicate if the assigned run is in service on an allowed host.
-    is_ready = outcome.status.state is State.READY and outcome.status.reason is Reason.NONE
+    reasons = (Reason.NONE, Reason.ROLLING_RESTART_FAILED)
+    is_ready = outcome.status.state is State.READY and outcome.status.reason in reasons
     is_allowed = slot.run is not None and slot.run.address in slot.candidates
     if slot.desired.is_disabled or not (is_ready and is_allowed):
         return None

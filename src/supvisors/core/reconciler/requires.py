@@ -218,6 +218,10 @@ class Requirements:
             self._depths[name] = len(_reachable(name, step) - {name})
         return self._depths[name]
 
+    def stop_order(self, application: str) -> tuple[int, int]:
+        """Return an application's place in the stop order. The highest value stops first."""
+        return self._application_rule(application).stop_rank, self.depth(application)
+
     def _required_programs(self, namespec: str) -> Iterator[str]:
         prefix = _application_of(namespec) + ":"
         entries = entries_of(namespec, self._program_rule(namespec))
@@ -264,6 +268,19 @@ class Requirements:
         return sequence if sequence > 0 else math.inf
 
 
+def requirements_of(applications: Sequence[Application]) -> Requirements:
+    """Return the entries of a snapshot of all applications, without their standings."""
+    rules = {slot.namespec: slot.rule for each in applications for slot in each.slots}
+    managed = {each.record.name: each.rule for each in applications if each.is_managed}
+    requirements = Requirements(
+        lambda name: rules.get(name) or ProcessRule(),
+        lambda name: managed.get(name) or ApplicationRule(),
+    )
+    for namespec in rules:
+        requirements.add_dependent(namespec)
+    return requirements
+
+
 def resolve(
     cluster: Cluster,
     applications: Sequence[Application],
@@ -274,14 +291,8 @@ def resolve(
     A snapshot does not show the processes of other applications than its managed ones, so entries
     that name them keep their state.
     """
-    rules = {slot.namespec: slot.rule for each in applications for slot in each.slots}
-    managed = {each.record.name: each.rule for each in applications if each.is_managed}
-    requirements = Requirements(
-        lambda name: rules.get(name) or ProcessRule(),
-        lambda name: managed.get(name) or ApplicationRule(),
-    )
-    for namespec in rules:
-        requirements.add_dependent(namespec)
+    requirements = requirements_of(applications)
+    managed = {each.record.name for each in applications if each.is_managed}
 
     def complete(slot: Slot) -> Slot:
         if not slot.rule.requires:

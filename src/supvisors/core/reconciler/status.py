@@ -161,6 +161,9 @@ def _replacement_status(
     """Return OUTDATED if a run must be replaced and can be, and otherwise READY."""
     restart = _restart_cause(application, slot, run)
     cause = restart or relocation_cause(cluster, application, slot, run)
+    if cause is None and run.skipped_for:
+        reason = Reason.ROLLING_RESTART_FAILED
+        return Status(State.READY, reason, run.skipped_for, slot.desired.restart)
     if cause is None:
         return Status(State.READY, cause=run.cause)
     host = place(cluster, application, slot, cause, _failed_hosts(slot, cause))
