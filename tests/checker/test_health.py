@@ -99,3 +99,16 @@ def test_optional_program_is_passed_over_only_while_it_is_blocked(
     history.run(WEB, "beta", 10)
     history.run(DB, "alpha", 50)
     assert history.violations() == expected
+
+
+@pytest.mark.parametrize(("db_end_s", "expected"), [(52, {"order/stop"}), (55, set())])
+@pytest.mark.parametrize("dependent", [WEB, "mail:queue"])
+def test_dependent_stops_first_if_the_stop_sequences_are_equal(
+    dependent: str, db_end_s: float, expected: set[str]
+) -> None:
+    history = Builder({DB: rule(), dependent: rule(requires=(DB,))})
+    history.run(DB, "alpha", 1, db_end_s, STOPPED)
+    history.run(dependent, "beta", 3, 53, STOPPED)
+    history.command(Action.STOP_APPLICATION, 50, *history.history.configuration.applications)
+    history.history.commands[0].is_for_all = True
+    assert history.violations() == expected
