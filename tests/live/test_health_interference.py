@@ -73,6 +73,16 @@ def test_autostart_after_a_reload_of_supervisord_must_pass_the_new_checks(tmp_pa
         assert health("notify")[0] == "READY"
 
 
+def test_late_process_is_not_said_to_have_missed_a_limit_that_was_raised(tmp_path: Path) -> None:
+    with running_shop(tmp_path, {"db": ('<readiness exec="switch" within="1"/>', SLEEP)}) as shop:
+        shop.file("db.sick").touch()
+        shop.start("db")
+        shop.wait("db", "LATE", "within 1 s")
+        edit(tmp_path / "rules.xml", 'within="1"', 'within="600"')
+        shop.host.rpc().supvisors.reload_rules()
+        shop.wait("db", "LATE", "within its previous limit")
+
+
 def test_process_that_recovered_while_the_agent_was_down_is_not_restarted(tmp_path: Path) -> None:
     with running_shop(tmp_path, {"web": (LIVENESS, SLEEP)}) as shop:
         shop.file("web.sick").touch()
