@@ -43,3 +43,20 @@ def test_check_without_its_command_or_log_file_is_one_error(
     located = [(each.file, each.line, error in str(each)) for each in found.faults]
     assert located == ([(str(rules), 2, True)] if error else [])
     assert not warning or warning in str(list(map(str, found.warnings)))
+
+
+def test_missing_command_is_reported_at_its_line_together_with_invalid_rules(
+    tmp_path: Path,
+) -> None:
+    lines = (
+        '<root><application name="db"><program name="db">',
+        '<readiness tcp="99999"/>',
+        f"{EXEC}</program></application>",
+        '<application pattern="(a+)+"><program pattern="("/></application></root>',
+    )
+    rules = write(tmp_path, "\n".join(lines), "rules.xml")
+    programs = "[program:db]\ncommand = sleep 1\n[program:other]\ncommand = sleep 1\n"
+    conf = write(tmp_path, f"{BASE}[supvisors]\nrules_file = {rules}\n{programs}")
+    errors = examine_section(supervisor_conf.read(str(conf))).faults
+    assert [each.line for each in errors] == [2, 3, 4, 4]
+    assert "[supvisors_check:ping] is missing" in str(errors[1])

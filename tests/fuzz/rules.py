@@ -70,6 +70,8 @@ class Rules(FuzzTarget):
         with suppress(ConfigError):
             migrate_rules(data, FILE, None, is_lowest_first=True)
         if rules is None:
+            with suppress(ConfigError):
+                parse_files({FILE: data}, ADDRESSES, more_errors=_look_up_programs)
             return "mistakes"
         _check_stored_form(rules)
         second = b"<root><alias name='a'>gamma</alias><model name='m'/></root>"
@@ -77,6 +79,14 @@ class Rules(FuzzTarget):
             rules = parse_files({FILE: data, "second.xml": second}, ADDRESSES)[0]
         _check_stored_form(rules)
         return "rules"
+
+
+def _look_up_programs(valid_part: ClusterRules) -> tuple[()]:
+    """Use the valid part of invalid rules, as `supvisors check` does to find further errors."""
+    for group in ("shop", "shop_1", "store", "old"):
+        for name in ("db", "web", "x"):
+            valid_part.process(group, name)
+    return ()
 
 
 def _check_stored_form(rules: ClusterRules) -> None:

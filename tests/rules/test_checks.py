@@ -60,6 +60,8 @@ def test_liveness_sets_a_check(attributes: str, expected: Check) -> None:
         ('<liveness tcp="db.example.org:5432"/>', ["only its own host"]),
         ('<liveness tcp="%(host)s.example.org:1"/>', ["only its own host"]),
         ('<liveness http="http://localhost@10.0.0.1/"/>', ["only its own host"]),
+        ('<liveness tcp="%(process_num)d27.1.2.3:80"/>', ["only its own host"]),
+        ('<liveness http="http://%(process_num)d27.1.2.3/"/>', ["only its own host"]),
         ('<liveness http="file:///etc/passwd"/>', ["not an http or https URL"]),
         ('<liveness tcp="%(ENV_PORT)s"/>', ["only %(process_num)d and %(host)s"]),
         ('<liveness exec="/bin/true -x"/>', ["'/bin/true -x'", "[supvisors_check:NAME]"]),

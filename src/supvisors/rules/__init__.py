@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import glob
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -93,6 +93,7 @@ def parse_files(
     files: Mapping[str, bytes],
     addresses: Sequence[str] | None,
     settings: Settings | None = None,
+    more_errors: Callable[[ClusterRules], Iterable[ConfigProblem]] = lambda _: (),
 ) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
     """Parse one or more files as one set of rules, and return the rules and any warnings.
 
@@ -100,6 +101,8 @@ def parse_files(
         files: the content of each file, by the name to show in messages.
         addresses: the valid host names, or None to accept any name.
         settings: supplies the other names that `supvisors_list` gives the hosts.
+        more_errors: if the files have errors, it examines their valid part, so that the caller's
+            own errors are reported in the same run.
 
     Raises:
         ConfigError: with all errors, sorted by file and line.
@@ -128,7 +131,8 @@ def parse_files(
         for line, reason in combined.schema_errors:
             diagnostics.add_error(line, "", reason, _SCHEMA_HINT)
     if diagnostics.problems:
-        raise ConfigError(in_file_order(diagnostics.problems), tuple(diagnostics.warnings))
+        problems = (*diagnostics.problems, *more_errors(rules))
+        raise ConfigError(in_file_order(problems), tuple(diagnostics.warnings))
     return replace(rules, text=combined.text), tuple(diagnostics.warnings)
 
 

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 _PORT_MAX: Final = 65535
 _TEXT_MAX: Final = 1000
 #: The width is limited, so that an expansion cannot produce a huge text.
+#: If a host is a loopback address for both process numbers, it is one for every number.
+_SAMPLE_NUMBERS: Final = (0, 1)
 _EXPANSION: Final = re.compile(r"%%|%\(host\)s|%\(process_num\)0?[0-9]?(\.[0-9])?[dis]")
 
 
@@ -92,9 +94,10 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
 
 def _read_tcp(text: str) -> str:
     target = _template(text if ":" in text else f"127.0.0.1:{text}")
-    host, _, port = _sample(target).rpartition(":")
-    _check_own_host(host.removeprefix("[").removesuffix("]"))
-    _check_port(port)
+    for number in _SAMPLE_NUMBERS:
+        host = _sample(target, number).rpartition(":")[0]
+        _check_own_host(host.removeprefix("[").removesuffix("]"))
+    _check_port(_sample(target).rpartition(":")[2])
     return target
 
 
@@ -102,8 +105,9 @@ def _read_http(text: str) -> str:
     target = _template(text)
     if not re.fullmatch(r"(?i:https?)://[!-~]+", target):
         raise ValueError("not an http or https URL of ASCII characters without spaces")
+    for number in _SAMPLE_NUMBERS:
+        _check_own_host(urlsplit(_sample(target, number)).hostname or "")
     url = urlsplit(_sample(target))
-    _check_own_host(url.hostname or "")
     if "@" in url.netloc:
         raise ValueError("a check cannot send a user name or password")
     _, colon, port = url.netloc.rpartition("]")[2].partition(":")
@@ -121,8 +125,8 @@ def _template(text: str) -> str:
     return re.sub(f"{_EXPANSION.pattern}|%", lambda m: "%%" if m[0] == "%" else m[0], text)
 
 
-def _sample(template: str) -> str:
-    return template % {"process_num": 1, "host": "localhost"}
+def _sample(template: str, process_num: int = 1) -> str:
+    return template % {"process_num": process_num, "host": "localhost"}
 
 
 def _check_own_host(host: str) -> None:

@@ -73,7 +73,7 @@ def migrate(
     standard error. The command never writes a file.
 
     Run it on the host that uses CONF, in the directory from which supervisord is started. The exit
-    status is 1 if an option has an error, because the section is then incomplete.
+    status is 1 if the section is incomplete because an option is invalid.
 
     With --rules, it prints that file in the current spelling, with its comments. If the file has a
     <pattern> element, its stop sequences are reversed. Also give CONF to replace host:port entries

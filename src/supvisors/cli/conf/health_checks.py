@@ -26,7 +26,8 @@ def health_check_errors(reading: ParsedConf, rules: ClusterRules) -> list[Config
             for element, check in (("readiness", rule.readiness), ("liveness", rule.liveness)):
                 if check and (problem := _problem(reading, namespec(group, name), check)):
                     path = join(join(program.path, element), check.kind)
-                    found.setdefault((program.line, path), (*problem, check.target))
+                    line = program.lines.get(element, program.line)
+                    found.setdefault((line, path), (*problem, check.target))
     diagnostics = Diagnostics(rules.file)
     for (line, path), (text, hint, value) in found.items():
         diagnostics.add_error(line, path, text, hint, value)

@@ -280,7 +280,12 @@ def _check_rules_files(
         usable: the settings with defaults for the invalid options.
     """
     try:
-        rules, warnings = parse_files(files, names, usable)
+        rules, warnings = parse_files(
+            files,
+            names,
+            usable,
+            lambda valid: health_check_errors(reading, valid) if reading else (),
+        )
     except ConfigError as error:
         return RulesFindings(None, error.problems, error.warnings)
     if reading is None:
