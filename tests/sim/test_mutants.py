@@ -75,7 +75,7 @@ MUTANTS: Final = {
     ),
     "answers-early": Mutant(mutants.AnswersEarly, "commands/false-success", ("mesh", 2)),
     "always-reports-failure": Mutant(
-        mutants.with_outputs(mutants.fail_every_response), "commands/false-failure", ("mesh", 7)
+        mutants.with_outputs(mutants.fail_every_response), "commands/false-failure", ("nats", 9)
     ),
     "never-responds": Mutant(
         mutants.dropping(mutants.is_response), "commands/unanswered", ("mesh", 2)

@@ -54,7 +54,7 @@ def _leads(agent: Agent | None) -> bool:
     ("topology", "seeds"),
     [
         pytest.param("mesh", (1, 3), id="mesh"),
-        pytest.param("star", (5,), id="star"),
+        pytest.param("star", (7,), id="star"),
         pytest.param("nats", (7,), id="nats"),
         pytest.param("mesh", range(9, 21, 2), id="many-mesh", marks=pytest.mark.long("soak")),
         pytest.param("star", range(21, 27, 2), id="many-star", marks=pytest.mark.long("soak")),

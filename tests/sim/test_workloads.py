@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import combinations
+from itertools import combinations, count
 from random import Random
 from typing import Final
 
@@ -99,7 +99,7 @@ def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
 def test_members_relay_commands_and_jobs_complete() -> None:
     world = next(
         world
-        for world in map(WORLDS["star"], TEST_SEEDS)
+        for world in map(WORLDS["star"], count(1))
         if 0 < world.workload.command_interval_s < 1  # many commands
     )
     run_world(world)
