@@ -221,3 +221,33 @@ def test_update_does_not_pass_a_program_whose_requirement_is_unmet(scenario: Sce
     assert done.returncode == 1, done
     assert "requires store:db, which is STOPPED" in done.stdout
     assert scenario.running_on("shop:db") == ["gamma"]
+
+
+@pytest.mark.long("live-long")
+def test_rolling_restart_stays_ended_when_the_late_process_is_stopped(scenario: Scenario) -> None:
+    operation = replace(OPERATIONS["rolling restart"], programs=(replace(REPLICAS, within_s=3),))
+    with held(scenario, operation) as command:
+        command.communicate(timeout=TIMEOUT_S)
+    assert command.returncode == 1
+    restart_agent_and_change_master(scenario)
+    late = scenario.recorded("started", "shop:db")[-1].host
+
+    assert run(scenario, f"stop shop:db --address {late}").returncode == 0
+
+    scenario.assert_never(lambda: progress(scenario, operation) != (1, 2), "the other copy runs")
+    wait_output(scenario, "why shop:db", "the rolling restart could not start shop:db")
+
+
+@pytest.mark.long("live-long")
+def test_stop_all_stops_a_dependent_application_first(scenario: Scenario) -> None:
+    scenario.start(Program("store:db", "beta"), replace(WEB, requires="store:db"))
+    scenario.wait_running("shop:web")
+    scenario.hold("shop:web")
+
+    scenario.supvisors("gamma").stop_all_applications(False)
+
+    scenario.wait_recorded("stopping", "shop:web", 1)
+    restart_agent_and_change_master(scenario)
+    assert not scenario.recorded("stopping", "store:db")
+    scenario.release("shop:web")
+    scenario.wait_recorded("stopping", "store:db", 1)
