@@ -12,7 +12,12 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.checks.probes import AttemptError, probe_command, probe_http, probe_tcp
-from supvisors.agent.checks.schedule import FailureCounts, PauseDetector, first_delay_s
+from supvisors.agent.checks.schedule import (
+    FailureCounts,
+    PauseDetector,
+    aligned_delay_s,
+    first_delay_s,
+)
 from supvisors.runs import CheckOutcome
 from tests.live.harness import alive, wait_for
 from tests.ports import free_port
@@ -66,6 +71,11 @@ def test_element_that_cannot_be_checked_prevents_a_recovery_only_if_it_has_faile
 def test_first_attempts_are_spread_over_the_period() -> None:
     seconds = [int(first_delay_s(f"shop:web_{number}", 10)) for number in range(500)]
     assert all(25 <= seconds.count(second) <= 75 for second in range(10))
+
+
+def test_attempts_that_are_due_at_about_the_same_time_begin_together() -> None:
+    begins_s = [now_s + aligned_delay_s(now_s, 10) for now_s in (99.96, 100.0, 100.04, 100.06)]
+    assert begins_s == pytest.approx([110.0, 110.0, 110.0, 110.1])
 
 
 def ask_http(response: bytes, context: ssl.SSLContext | None = None) -> str:

@@ -28,7 +28,12 @@ from supvisors.agent.checks.probes import (
     probe_http,
     probe_tcp,
 )
-from supvisors.agent.checks.schedule import FailureCounts, PauseDetector, first_delay_s
+from supvisors.agent.checks.schedule import (
+    FailureCounts,
+    PauseDetector,
+    aligned_delay_s,
+    first_delay_s,
+)
 from supvisors.agent.local_actions import Supervisord
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
@@ -256,8 +261,10 @@ class Monitor:
             await self._check_watchdog()
             self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
             return
-        await asyncio.sleep(first_delay_s(self._namespec, check.period_s))
+        delay_s = first_delay_s(self._namespec, check.period_s)
         while True:
+            await asyncio.sleep(aligned_delay_s(now_s(), delay_s))
+            delay_s = check.period_s
             began_s = now_s()
             try:
                 failure = await self._attempt("liveness", check)
@@ -266,7 +273,6 @@ class Monitor:
             else:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
                 await self._count("liveness", reason, began_s)
-            await asyncio.sleep(check.period_s)
 
     async def _check_watchdog(self) -> None:
         """Check the watchdog, and return if the process has no usable notify socket."""

@@ -16,11 +16,18 @@ from supvisors.runs import CheckOutcome
 OBSERVE_PERIOD_S: Final = 0.25
 #: A longer time between two observations means that the agent was frozen.
 PAUSE_S: Final = 1.0
+#: Liveness attempts begin at multiples of this time, because waking up costs more than an attempt.
+GRID_S: Final = 0.1
 
 
 def first_delay_s(namespec: str, period_s: float) -> float:
     """Return the delay of a process's first attempt, which spreads all attempts over the period."""
     return period_s * zlib.crc32(namespec.encode()) / 2**32
+
+
+def aligned_delay_s(now_s: float, delay_s: float) -> float:
+    """Return the delay nearest to `delay_s` that ends at a multiple of `GRID_S`."""
+    return round((now_s + delay_s) / GRID_S) * GRID_S - now_s
 
 
 class PauseDetector:
