@@ -44,6 +44,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("nats", 3663, id="an agent exits early in a shutdown"),
         pytest.param("star", 207, id="a stopped program is new on a member"),
         pytest.param("star", 405, id="a shutdown during a rolling restart"),
+        pytest.param("star", 3658, id="a command is repeated after the quorum has grown"),
     ],
 )
 def test_seed_that_once_found_a_fault_passes(world: str, seed: int) -> None:

@@ -7,6 +7,7 @@ enough time to discover each other, to detect failed hosts, and to vote.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import permutations
@@ -73,6 +74,7 @@ class AgentObservations:
         followed: the highest mastership that it has ever followed.
         unexamined: the weight of the iterations since the last full evaluation.
         quorum_size: at the beginning of the current iteration.
+        committed: the decisions that a quorum had stored before more voters raised its size.
     """
 
     folded: Folded = field(default_factory=Folded)
@@ -83,6 +85,7 @@ class AgentObservations:
     turns: int = 0
     unexamined: int = 0
     quorum_size: int = 1
+    committed: set[Decision] = field(default_factory=set)
     was: AddressState | None = None
 
 
@@ -128,7 +131,7 @@ class Watch:
         address = getattr(input_, "address", None)
         observed = self._of(agent)
         observed.was = None
-        observed.quorum_size = agent.core._coordinator.quorum.size
+        observed.quorum_size = _quorum_size(agent)
         if (
             isinstance(
                 input_, HeartbeatReceived | StreamRecordReceived | SnapshotReceived | StreamGap
@@ -144,6 +147,7 @@ class Watch:
         """Check the outputs of a loop iteration."""
         observed = self._of(agent)
         bodies = [output.body for output in outputs if isinstance(output, Publish)]
+        self._keep_commits(agent, observed)
         if observed.was in ISOLATED_STATES:
             self._isolated_changes_nothing(agent, input_, bodies)
         for body in bodies:
@@ -188,8 +192,15 @@ class Watch:
 
     def _is_durable(self, agent: Agent, decision: Decision) -> bool:
         copies = sum(decision in host.disk.decisions for host in self._hosts.values())
-        # The iteration that commits a decision may also propose one more voter.
-        return copies >= min(self._of(agent).quorum_size, agent.core._coordinator.quorum.size)
+        return decision in self._of(agent).committed or copies >= _quorum_size(agent)
+
+    def _keep_commits(self, agent: Agent, observed: AgentObservations) -> None:
+        """Record what is committed when the quorum grows, because a command may be sent later."""
+        if _quorum_size(agent) > observed.quorum_size:
+            copies = Counter(each for host in self._hosts.values() for each in host.disk.decisions)
+            observed.committed.update(
+                each for each, n in copies.items() if n >= observed.quorum_size
+            )
 
     def _isolated_changes_nothing(self, agent: Agent, input_: Input, bodies: list[Body]) -> None:
         address = getattr(input_, "address", "")
@@ -361,6 +372,10 @@ class Watch:
         return self._observations.get(agent.boot) or self._observations.setdefault(
             agent.boot, AgentObservations()
         )
+
+
+def _quorum_size(agent: Agent) -> int:
+    return agent.core._coordinator.quorum.size
 
 
 def is_own_decision(agent: Agent, command: RunLocal) -> bool:
