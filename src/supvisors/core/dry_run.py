@@ -210,8 +210,8 @@ def _places(action: str, applications: Sequence[Application]) -> dict[str, tuple
     if action != "stop_all_applications":
         return {}
     stop_order = requirements_of(applications).stop_order
-    orders = {each.record.name: stop_order(each.record.name) for each in applications}
-    return {name: (-rank, -depth) for name, (rank, depth) in orders.items()}
+    places = {each.record.name: stop_order(each.record.name) for each in applications}
+    return {name: (-rank, -depth) for name, (rank, depth) in places.items()}
 
 
 class _Simulation:

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 _PORT_MAX: Final = 65535
 _TEXT_MAX: Final = 1000
-#: The width is limited, so that an expansion cannot produce a huge text.
 #: If a host is a loopback address for both process numbers, it is one for every number.
 _SAMPLE_NUMBERS: Final = (0, 1)
+#: The width is limited, so that an expansion cannot produce a huge text.
 _EXPANSION: Final = re.compile(r"%%|%\(host\)s|%\(process_num\)0?[0-9]?(\.[0-9])?[dis]")
 
 

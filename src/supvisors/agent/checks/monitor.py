@@ -240,12 +240,12 @@ class Monitor:
     async def _report_not_ready(self, check: Check) -> None:
         run = self.run
         is_late = self._is_late or run.health is HealthState.LATE
-        verdict = "has not passed"
+        result = "has not passed"
         if is_late:
             # A process stays LATE if new rules raise `within`, but it has not missed the new limit.
             is_over = now_s() >= self._facts.spawned_s + check.within_s or self._is_late
-            verdict += f" within {check.within_s} s" if is_over else " within its previous limit"
-        reason = self._reason("readiness", check, f"{verdict}: {self._readiness_failure}")
+            result += f" within {check.within_s} s" if is_over else " within its previous limit"
+        reason = self._reason("readiness", check, f"{result}: {self._readiness_failure}")
         health = HealthState.LATE if is_late else HealthState.WAITING
         is_new = (run.health, run.health_reason) != (health, reason)
         if is_new and run.health is not HealthState.UNHEALTHY:
