@@ -459,6 +459,8 @@ class ProcessRule:
             `:name` for a process of the same application. It includes the application's entries.
         address_index: if `addresses` comes from a colocated application and has `#` or `@`, the
             `application_index`. Otherwise None, and the index of the process applies.
+        restart_limit: how often the master restarts it after consecutive failures; None for no
+            limit.
     """
 
     required: bool = False
@@ -477,6 +479,26 @@ class ProcessRule:
     memory_limit_bytes: int = 0
     requires: tuple[str, ...] = ()
     address_index: int | None = None
+    restart_limit: int | None = None
+
+    @property
+    def is_restarted(self) -> bool:
+        """Whether its running failure strategy starts it again after a failure."""
+        return self.running_failure_strategy in (
+            RunningFailureStrategy.RESTART_PROCESS,
+            RunningFailureStrategy.RESTART_APPLICATION,
+        )
+
+    @property
+    def is_service(self) -> bool:
+        """Whether the cluster keeps one copy working, on whichever allowed host it can."""
+        return self.is_restarted and not self.wait_exit
+
+    @property
+    def keeps_running(self) -> bool:
+        """Whether it is not meant to exit, so that even an expected exit code is a failure."""
+        is_checked = self.readiness is not None or self.liveness is not None
+        return is_checked and self.start_sequence > 0 and not self.wait_exit
 
     @property
     def stop_rank(self) -> int:
