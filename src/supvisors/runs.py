@@ -34,7 +34,7 @@ class Phase(StrEnum):
     RUNNING = "running"
     #: It exited with an expected code, and Supervisor does not restart it.
     COMPLETED = "completed"
-    #: It had been RUNNING, and Supervisor does not restart it or has given up.
+    #: It had been RUNNING and has failed, and its host does not restart it or has given up.
     CRASHED = "crashed"
     #: It never became RUNNING, or could not be spawned at all.
     START_FAILED = "start_failed"
@@ -96,6 +96,10 @@ CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST}
 REPORTS_MAX: Final = 100_000
 #: The longest `self_fence`.
 SELF_FENCE_MAX_S: Final = 3600
+#: A service leaves a host after this many consecutive failures there.
+HOST_FAILURES_MAX: Final = 3
+#: A failure does not count as consecutive if the program had worked for this long.
+STABLE_S: Final = 600.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +117,9 @@ class Run:
             process group counts.
         has_started: it has been RUNNING.
         stopped_at: for STOPPED_LOCALLY, the hybrid timestamp of the stop, otherwise 0.
-        error: for START_FAILED, Supervisor's explanation. It is only displayed.
+        silent_ms: for STOPPED_LOCALLY, how long the host had been out of contact at the stop.
+        error: the explanation of the program's last failure on this host, until it is RUNNING
+            again. It is only displayed.
         self_fence_s: that of the start command. It never changes, so that the host and every master
             agree on it whatever rules they have.
         health: that of the current process. It is WAITING again after each automatic restart, and
@@ -127,6 +133,9 @@ class Run:
             continues from the program's previous run.
         awaits_readiness: it has been RUNNING, but none of its processes has passed the readiness
             check yet, so its start is not complete. It keeps its value when the run ends.
+        failures: the consecutive crashes and health restarts of a service on this host. The count
+            begins with that of the start command.
+        was_unhealthy: the host has ended the run because its process was UNHEALTHY.
     """
 
     incarnation: str
@@ -146,6 +155,9 @@ class Run:
     has_passed: bool = False
     health_restarts: int = 0
     awaits_readiness: bool = False
+    failures: int = 0
+    was_unhealthy: bool = False
+    silent_ms: int = 0
 
     @property
     def execution_id(self) -> ExecutionId:
@@ -191,6 +203,9 @@ class RunCommand:
     - If `self_fence_s` is above 0, it equals that of the instruction, and the host has a lease.
 
     Commands may therefore be late, lost or repeated.
+
+    Attributes:
+        failures: the initial value of `Run.failures`.
     """
 
     incarnation: str
@@ -198,6 +213,7 @@ class RunCommand:
     generation: int = 0
     round: int = 0
     self_fence_s: int = 0
+    failures: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,7 +233,7 @@ class Instruction:
             another host. It prevents `autostart`.
         arguments: the extra arguments that `autostart` adds.
         reports_crashes: while the agent is connected, an unexpected exit ends the run whatever
-            `autorestart` is, because a failure strategy for the application must act on it.
+            `autorestart` is, because a failure strategy or `restart_limit` must act on it.
         is_managed: the rules manage the program. Only then is its last run saved for the next
             incarnation, and only then does a local stop prevent a later `autostart`.
         self_fence_s: the rule's `self_fence`. Above 0, only the master may start the program.
@@ -226,6 +242,10 @@ class Instruction:
             The plugin only compares and displays it.
         awaits_notify: the readiness check is `READY=1` on the notify socket.
         watchdog_s: the interval of its `watchdog` check, or 0.
+        counts_failures: it is a service that the master would start again, here or elsewhere. After
+            `HOST_FAILURES_MAX` failures, the host leaves the next start to the master.
+        is_sequenced: it has a start sequence, so no exit during a shutdown is a completion.
+        keeps_running: see `ProcessRule.keeps_running`.
     """
 
     namespec: str
@@ -242,6 +262,9 @@ class Instruction:
     readiness: str = ""
     awaits_notify: bool = False
     watchdog_s: int = 0
+    counts_failures: bool = False
+    is_sequenced: bool = False
+    keeps_running: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -259,6 +282,8 @@ class Instructions:
             rules. It is '' if they are unknown.
         unchecked_patterns: regular expressions that match further `unchecked_groups`. The plugin
             needs them because it starts a new group before the agent knows its name.
+        silent_ms: 0 while the host has a master. Otherwise it is at least 1, and gives how long the
+            host has been out of contact with a majority of the directors.
     """
 
     timestamp: int = 0
@@ -267,3 +292,4 @@ class Instructions:
     unchecked_groups: tuple[str, ...] = ()
     rules_digest: str = ""
     unchecked_patterns: tuple[str, ...] = ()
+    silent_ms: int = 0

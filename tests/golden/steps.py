@@ -91,6 +91,7 @@ def _apply_outcome(cluster: Cluster, outcome: Outcome) -> Slot:
                 record.generation,
                 record.round,
                 self_fence_s=record.self_fence_s,
+                failures=record.failures,
             )
         elif command.action == "stop" and run and run.run_id == record.run_id and run.is_alive:
             run = replace(

@@ -55,7 +55,7 @@ from supvisors.core.messages import (
 from supvisors.core.records import DesiredState
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
-VERSION: Final = 3
+VERSION: Final = 4
 #: The reason under which messages of another bus version are counted.
 VERSION_MISMATCH: Final = "incompatible protocol version"
 #: The size limit of a heartbeat or record. A longer record is not sent, so peers detect a gap and

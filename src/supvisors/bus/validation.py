@@ -70,6 +70,7 @@ from supvisors.model import (
 from supvisors.runs import (
     ACTIVE_PHASES,
     CONCLUDED_PHASES,
+    HOST_FAILURES_MAX,
     REPORTS_MAX,
     SELF_FENCE_MAX_S,
     ProgramReport,
@@ -269,6 +270,7 @@ def _check_run_command(call: Call) -> None:
     _check_namespec(call.namespec)  # the host repeats it in its report
     check_names("the incarnation of a run", call.run.incarnation)
     check_range(call.run.run_id, call.run.generation, call.run.round)
+    check_range(call.run.failures, maximum=HOST_FAILURES_MAX)
     check_range(call.run.self_fence_s, maximum=SELF_FENCE_MAX_S)
 
 
@@ -481,7 +483,9 @@ def _check_table_record(record: TableRecord) -> None:
         case Assignment():
             # A stricter limit than that of reports would let one report block every commit.
             _check_namespec(record.namespec)
+            check_range(record.restart_attempts)
             for run in (record.run, *record.others):
+                check_range(run.failures, run.replaced_after_ms)
                 check_range(run.run_id, run.generation, run.round, run.ended_at, run.stop_wait_s)
                 check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
         case DesiredState():
@@ -555,7 +559,7 @@ def _check_run(run: Run) -> None:
     check_names("the incarnation of a run", run.incarnation)
     check_range(run.run_id, run.generation, run.round, run.stopped_at)
     check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
-    check_range(run.execution, run.health_restarts)
+    check_range(run.execution, run.health_restarts, run.failures, run.silent_ms)
     check_texts(run.error, run.health_reason)
     if run.phase in CONCLUDED_PHASES:
         raise InvalidValueError(f"a host reports a run as {run.phase}, which only the master may")

@@ -69,6 +69,8 @@ def _format_value(value: object) -> str:
         return ", ".join(value)
     if isinstance(value, Enum):
         return value.name
+    if value is None:
+        return "not set"
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 

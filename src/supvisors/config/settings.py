@@ -84,7 +84,7 @@ class Settings:
     quorum_follows: bool
     directors: tuple[str, ...]
     starting_strategy: StartingStrategy
-    conciliation_strategy: ConciliationStrategy
+    conciliation_strategy: ConciliationStrategy | None
     state_dir: str | None
     journal_max_mb: int
     journal_max_days: int

@@ -366,10 +366,13 @@ OPTIONS: Final = (
     Option(
         "conciliation_strategy",
         _CONCILIATION,
-        ConciliationStrategy.USER,
+        None,
         "Action taken if a process runs on too many hosts.",
+        default_text="not set",
         details=(
-            "USER leaves the [conflict](applications.md#conflicts) to an operator. SENICIDE keeps "
+            "If it is not set, a copy that a failover has replaced is stopped when its host "
+            "returns, and other duplicates wait for an operator. USER leaves every "
+            "[conflict](applications.md#conflicts) to an operator. SENICIDE keeps "
             "the newest copy and INFANTICIDE keeps the oldest. STOP stops all copies. RESTART "
             "stops all copies and starts one. RUNNING_FAILURE stops all copies and applies the "
             "process's `running_failure_strategy`."

@@ -15,6 +15,7 @@ from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import (
     FAILURES,
     IN_PROGRESS,
+    OWN_FAILURES,
     UNSETTLED,
     Application,
     Cluster,
@@ -48,10 +49,6 @@ _REQUEST_ID: Final = "dry-run"
 _OBSTACLES: Final = (Reason.NO_HOST_FITS, Reason.REQUIREMENT, Reason.OTHER_DISABLED)
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
 _UNTHROTTLED: Final = -(2**62)
-#: No program crashes or fails to start in a dry run, so these failures have happened before it.
-_NEVER_SIMULATED: Final = frozenset(
-    {Reason.CRASHED, Reason.START_FAILED, Reason.RESTART_LIMIT, Reason.NOT_READY}
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +155,8 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
 
     def is_affected(status: Status) -> bool:
         is_lost = status.reason is Reason.HOST_LOST and status.subject == host
-        return is_lost or (status.cause.address == host and status.reason not in _NEVER_SIMULATED)
+        # No program crashes or fails to start in a dry run, so those failures came before it.
+        return is_lost or (status.cause.address == host and status.reason not in OWN_FAILURES)
 
     simulation = _Simulation(cluster, [_without(only_there, each) for each in applications])
     before = cluster.host(host)
@@ -289,8 +287,10 @@ class _Simulation:
                 return
 
     def _skip_to_deadline(self) -> bool:
-        outcomes = (each for outcomes in self._outcomes.values() for each in outcomes)
-        deadline_s = min(filter(None, (each.status.deadline_s for each in outcomes)), default=0.0)
+        statuses = (each.status for outcomes in self._outcomes.values() for each in outcomes)
+        # A program that keeps failing would not start at its next attempt either.
+        deadlines_s = (each.deadline_s for each in statuses if each.reason is not Reason.BACK_OFF)
+        deadline_s = min(filter(None, deadlines_s), default=0.0)
         if deadline_s <= self._cluster.now_s:
             return False
         self._cluster = replace(self._cluster, now_s=deadline_s)
@@ -346,6 +346,7 @@ class _Simulation:
                     Origin.MASTER,
                     record.generation,
                     record.round,
+                    failures=record.failures,
                 )
             elif command.action == "stop" and run is not None and run.run_id == record.run_id:
                 run = replace(run, phase=Phase.STOPPED_BY_COMMAND)

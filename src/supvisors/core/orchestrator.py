@@ -73,11 +73,12 @@ class Policy:
     """The options of `[supvisors]` by which processes are started and conflicts are resolved.
 
     Attributes:
+        conciliation: None if the option is not set.
         extra_args: the hosts that may add arguments to programs whose rules do not specify this.
     """
 
     starting: StartingStrategy = StartingStrategy.CONFIG
-    conciliation: ConciliationStrategy = ConciliationStrategy.USER
+    conciliation: ConciliationStrategy | None = None
     extra_args: ExtraArgs = ExtraArgs.ALL
 
 
@@ -277,7 +278,7 @@ class Orchestrator:
         assert rules is not None, "a large request has rules or a backup"
         latest = self._table.get(rules.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
-        record = replace(rules, timestamp=max(previous + 1, self._shared.clock.wall_ns))
+        record = replace(rules, timestamp=max(previous + 1, self.desired.new_timestamp()))
         self._table.write(record)
         return [record]
 
@@ -353,6 +354,8 @@ class Orchestrator:
         self.rules.follow_table()
         if not self.rules.take_change():
             return
+        self.slots.rules_at = self.rules.stored.timestamp
+        self.desired.raise_timestamp(self.slots.rules_at)
         self.desired.version += 1  # members fetch the rules together with the desired state
         reports = self._shared.reports
         for host in self._shared.addresses.names:  # more programs may be managed now

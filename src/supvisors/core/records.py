@@ -52,6 +52,7 @@ class CauseKind(StrEnum):
     COLD_START = "cold_start"
     CRASH = "crash"
     HOST_LOST = "host_lost"
+    HOST_SHUT_DOWN = "host_shut_down"
     HOST_RETURNED = "host_returned"
     SUPERVISORD_DIED = "supervisord_died"
     SELF_FENCE = "self_fence"
@@ -60,7 +61,10 @@ class CauseKind(StrEnum):
     START_FAILURE_STOPS_APPLICATION = "start_failure_stops_application"
     UPDATE_RESTARTS_APPLICATION = "update_restarts_application"
     HOME_CHANGED = "home_changed"
+    HOME_FAILED = "home_failed"
     CONFLICT = "conflict"
+    #: The host of a replaced copy has returned, so one of the two copies is stopped.
+    HOST_RECONNECTED = "host_reconnected"
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -98,6 +102,33 @@ class Cause:
         """The host at which the operator gave the command, or '' for an event."""
         return self.console or self.request.rpartition("#")[0]
 
+
+#: The causes that start an application from the beginning. A required program that has failed
+#: blocks such a start of the later ones.
+APPLICATION_STARTS: Final = frozenset(
+    {
+        CauseKind.RULES,
+        CauseKind.START_APPLICATION,
+        CauseKind.START_ALL,
+        CauseKind.RESTART_APPLICATION,
+        CauseKind.CLUSTER_END,
+        CauseKind.COLD_START,
+        CauseKind.FAILURE_RESTARTS_APPLICATION,
+        CauseKind.FAILURE_STOPS_APPLICATION,
+        CauseKind.START_FAILURE_STOPS_APPLICATION,
+        CauseKind.UPDATE_RESTARTS_APPLICATION,
+    }
+)
+#: The commands with which an operator asks the master to start programs.
+START_REQUESTS: Final = frozenset(
+    {
+        CauseKind.START_ALL,
+        CauseKind.START_APPLICATION,
+        CauseKind.RESTART_APPLICATION,
+        CauseKind.START,
+        CauseKind.RESTART,
+    }
+)
 
 NO_CAUSE: Final = Cause()
 #: A start sequence above 0 counts as a start that precedes every command.
@@ -206,14 +237,17 @@ class RunRecord:
     Attributes:
         generation: the latest generation that this run satisfies.
         cause: why it was started.
-        ended_at: the timestamp at which it began to end, otherwise 0. The end is *final* until a
-            later start.
+        ended_at: the timestamp at which it began to end or became LATE, otherwise 0. The end is
+            *final* until a later start.
         is_presumed: its host was lost, and has not confirmed the end.
         stop_requested: why the master stops it, or None.
         stop_wait_s: for a self-fenced run, its `stopwaitsecs`. A new master may have no report.
         was_late: it has missed the deadline of its readiness check, so its start has failed. It
             may have become ready since.
         skipped_for: the program whose failed start ended a rolling restart before this run's turn.
+        is_retry: it follows a back-off, so the program counts as failed until this run is ready.
+        is_replaced: a master has started another copy in its place.
+        replaced_after_ms: how long its host had been silent by then, or 0 if that is unknown.
     """
 
     address: str
@@ -233,6 +267,11 @@ class RunRecord:
     awaits_readiness: bool = False
     was_late: bool = False
     skipped_for: str = ""
+    failures: int = 0
+    was_unhealthy: bool = False
+    is_retry: bool = False
+    is_replaced: bool = False
+    replaced_after_ms: int = 0
 
     @property
     def is_active(self) -> bool:
@@ -252,9 +291,11 @@ class Assignment:
     Attributes:
         replica: the host of a replica, or '' for a single-instance program.
         others: live duplicates, and replaced runs whose hosts have not reported since their loss.
-        failed_hosts: the hosts that could not start it for the cause of `run`.
-        restart_attempts: how often it was restarted after a crash.
+        failed_hosts: the hosts that could not start it, or on which it kept failing, in the current
+            pass over its hosts.
+        restart_attempts: how often it was restarted after a crash or a pass of failed starts.
         halted_at: the timestamp at which its failure stopped the application, otherwise 0.
+        unhealthy_hosts: those that it has left as UNHEALTHY since `restart_attempts` was reset.
     """
 
     namespec: str
@@ -264,6 +305,7 @@ class Assignment:
     failed_hosts: tuple[str, ...] = ()
     restart_attempts: int = 0
     halted_at: int = 0
+    unhealthy_hosts: tuple[str, ...] = ()
 
     @property
     def key(self) -> Key:

@@ -20,6 +20,8 @@ from typing import Any, Final, Literal
 from supvisors.patterns import OWN_GROUPS, Pattern, compile_pattern
 from supvisors.runs import (
     ACTIVE_PHASES,
+    HOST_FAILURES_MAX,
+    STABLE_S,
     CheckOutcome,
     ExecutionId,
     HealthState,
@@ -113,6 +115,10 @@ class RunTracker:
         self._health_restarts_s: dict[str, list[float]] = {}
         #: The runs whose unhealthy process is being stopped, and will then be spawned again.
         self._health_restarting: set[str] = set()
+        #: When each program's current or last process was spawned or adopted.
+        self._spawned_s: dict[str, float] = {}
+        #: When the host lost contact with the cluster, or None while it has a master.
+        self._silent_since_s: float | None = None
 
     # --- reports ---------------------------------------------------------------------------
 
@@ -162,6 +168,10 @@ class RunTracker:
         self._unchecked_groups = instructions.unchecked_groups
         self._unchecked_patterns = list(map(compile_pattern, instructions.unchecked_patterns))
         self._managed_stops = None
+        if not instructions.silent_ms:
+            self._silent_since_s = None
+        elif self._silent_since_s is None:  # a restarted agent knows less about this
+            self._silent_since_s = self._monotonic_s() - instructions.silent_ms / 1000
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
         is_reload = self._rules_digest not in ("", instructions.rules_digest)
         self._rules_digest = instructions.rules_digest
@@ -211,6 +221,7 @@ class RunTracker:
             command.generation,
             command.round,
             self_fence_s=command.self_fence_s,
+            failures=command.failures,
         )
         self._begin(namespec, run)
         return None
@@ -311,7 +322,10 @@ class RunTracker:
             self._end(namespec, _LEAVING_PHASES[self.leaving])
         elif self.is_active(namespec):
             if is_trusted:
-                self._end(namespec, Phase.STOPPED_LOCALLY, stopped_at=self._new_timestamp())
+                since_s = self._silent_since_s
+                silent_ms = 0 if since_s is None else round((self._monotonic_s() - since_s) * 1000)
+                stop = {"stopped_at": self._new_timestamp(), "silent_ms": silent_ms}
+                self._end(namespec, Phase.STOPPED_LOCALLY, **stop)
             else:
                 self._end(namespec, Phase.STOPPED_UNTRUSTED)
             self._local_stops[namespec] = caller
@@ -378,6 +392,7 @@ class RunTracker:
             return
         self.reaped(namespec)
         self._processes[namespec] = False
+        self._spawned_s[namespec] = self._monotonic_s()
         if self.instruction(namespec).has_checks or run.has_passed:
             self._update(namespec, execution=run.execution + 1, has_passed=False)
             self._refresh_health(namespec)
@@ -389,7 +404,9 @@ class RunTracker:
             return
         if run.phase is Phase.STARTING:
             awaits = not self._has_passed(namespec, run)
-            self._update(namespec, phase=Phase.RUNNING, has_started=True, awaits_readiness=awaits)
+            self._update(
+                namespec, phase=Phase.RUNNING, has_started=True, awaits_readiness=awaits, error=""
+            )
         self._processes[namespec] = True
         self._refresh_health(namespec)
 
@@ -398,32 +415,60 @@ class RunTracker:
         self._processes.pop(namespec, None)
         self._set_health(namespec, HealthState.NONE)
 
-    def exited(self, namespec: str, *, is_expected: bool, autorestarts: bool) -> bool:
+    def exited(
+        self, namespec: str, *, is_expected: bool, autorestarts: bool, error: str = ""
+    ) -> bool:
         """Record that a RUNNING process has exited; return whether the run continues.
 
         Args:
             autorestarts: the program's `autorestart` option asks for a restart after this exit.
+            error: describes the exit, for operators.
         """
         self.running(namespec)
         self.reaped(namespec)
         instruction = self.instruction(namespec)
-        phase = Phase.COMPLETED if is_expected else Phase.CRASHED
-        is_reported = not is_expected and instruction.reports_crashes and self._is_connected()
-        if autorestarts and self.leaving is not None:
-            self._end(namespec, _LEAVING_PHASES[self.leaving])
-        elif not autorestarts or instruction.is_disabled or is_reported:
-            self._end(namespec, phase)
+        is_done = is_expected and not instruction.keeps_running
+        if self.leaving is not None:
+            # A service manager may have sent SIGTERM to the process too, so its code means nothing.
+            is_interrupted = self.leaving == "shutdown" and instruction.is_sequenced
+            is_done = is_done and not autorestarts and not is_interrupted
+            self._end(namespec, Phase.COMPLETED if is_done else _LEAVING_PHASES[self.leaving])
         elif self.is_active(namespec):
-            self._restarting[namespec] = phase
+            phase = Phase.COMPLETED if is_done else Phase.CRASHED
+            restarts = autorestarts and not instruction.is_disabled
+            if not is_done and not (is_expected and restarts):
+                restarts &= self._count_failure(namespec, self._monotonic_s(), error)
+            if restarts:
+                self._restarting[namespec] = phase
+            else:
+                self._end(namespec, phase)
         return self.is_active(namespec)
+
+    def _count_failure(self, namespec: str, at_s: float, error: str) -> bool:
+        """Record that the process stopped working; return whether this host may restart it."""
+        instruction = self.instruction(namespec)
+        failures = self._earlier_failures(namespec, at_s) + 1 if instruction.counts_failures else 0
+        self._update(namespec, failures=failures, error=error[:ERROR_LENGTH_MAX])
+        is_exhausted = failures >= HOST_FAILURES_MAX and self._silent_since_s is None
+        return not ((is_exhausted or instruction.reports_crashes) and self._is_connected())
+
+    def _earlier_failures(self, namespec: str, at_s: float) -> int:
+        """Return the number of consecutive failures before one at the given time."""
+        run = self.run(namespec)
+        is_stable = at_s >= self._spawned_s.get(namespec, at_s) + STABLE_S
+        return 0 if run is None or is_stable else run.failures
 
     def gave_up(self, namespec: str, error: str = "") -> None:
         """Record that Supervisor has refused to spawn the process, or has stopped retrying."""
         run = self.run(namespec)
-        if self.leaving is None and run is not None and not run.has_started:
-            self._end(namespec, Phase.START_FAILED, error=error[:ERROR_LENGTH_MAX])
+        error = error[:ERROR_LENGTH_MAX]
+        if self.leaving is not None:
+            self._end(namespec, _LEAVING_PHASES[self.leaving])
+        elif run is not None and run.has_started:
+            # Supervisor has already retried, so one more attempt on this host is of no use.
+            self._end(namespec, Phase.CRASHED, error=error, failures=HOST_FAILURES_MAX)
         else:
-            self._end(namespec, self._unless_leaving(Phase.CRASHED))
+            self._end(namespec, Phase.START_FAILED, error=error)
 
     def gone(self, namespec: str) -> None:
         """Record that the program has no process left. An active run is not affected."""
@@ -468,8 +513,15 @@ class RunTracker:
         if self.leaving is not None or self.instruction(namespec).is_disabled:
             return None
         recent_s = self._recent_health_restarts_s(namespec)
-        if len(recent_s) < len(HEALTH_RESTART_DELAYS_S):
-            due_s = self._health_since_s.get(namespec, 0.0) + HEALTH_RESTART_DELAYS_S[len(recent_s)]
+        since_s = self._health_since_s.get(namespec, 0.0)
+        if self.instruction(namespec).counts_failures:
+            failures = self._earlier_failures(namespec, since_s)
+            if failures < HOST_FAILURES_MAX:
+                due_s = since_s + HEALTH_RESTART_DELAYS_S[failures]
+            else:  # neither restarts nor other hosts have helped, so the check may be wrong
+                due_s = self._spawned_s.get(namespec, since_s) + HEALTH_RESTART_WINDOW_S
+        elif len(recent_s) < len(HEALTH_RESTART_DELAYS_S):
+            due_s = since_s + HEALTH_RESTART_DELAYS_S[len(recent_s)]
         else:
             due_s = recent_s[0] + HEALTH_RESTART_WINDOW_S
         return max(0.0, due_s - self._monotonic_s())
@@ -478,8 +530,8 @@ class RunTracker:
         """Begin to restart an UNHEALTHY process if that is due; return whether to stop it.
 
         If `is_health_restarting` is still True when the process has stopped, the caller must call
-        `reaped` and `respawn`, and spawn it again. A failure strategy that must act on a crash
-        ends the run instead.
+        `reaped` and `respawn`, and spawn it again. If the master must decide what follows, the run
+        ends instead.
         """
         run = self.run(namespec)
         if run is None or self.health_restart_delay_s(namespec, execution) != 0:
@@ -487,10 +539,11 @@ class RunTracker:
         recent_s = self._recent_health_restarts_s(namespec)
         self._health_restarts_s[namespec] = [*recent_s, self._monotonic_s()]
         self._update(namespec, health_restarts=run.health_restarts + 1)
-        if self.instruction(namespec).reports_crashes:
-            self._end(namespec, Phase.CRASHED)
-        else:
+        since_s = self._health_since_s.get(namespec, 0.0)
+        if self._count_failure(namespec, since_s, run.health_reason):
             self._health_restarting.add(namespec)
+        else:
+            self._end(namespec, Phase.CRASHED, was_unhealthy=True)
         return True
 
     def is_health_restarting(self, namespec: str) -> bool:
@@ -623,6 +676,7 @@ class RunTracker:
         run = run or self._local_run(namespec, Origin.AUTOSTART)
         self._forget_local_stop(namespec)
         self._learn(namespec, run)
+        self._spawned_s[namespec] = self._monotonic_s()
         own_id = run.run_id if run.incarnation == self.incarnation else 0
         self._put(ProgramReport(namespec, max(own_id, self.report(namespec).highest_run_id), run))
         if run.phase not in ACTIVE_PHASES:
@@ -652,8 +706,8 @@ class RunTracker:
         self._autostart_handled.add(namespec)
         self._forget_local_stop(namespec)
         self._learn(namespec, run)
-        if (previous := self.run(namespec)) is not None and previous.health_restarts:
-            run = replace(run, health_restarts=previous.health_restarts)
+        if (previous := self.run(namespec)) and (previous.health_restarts or previous.error):
+            run = replace(run, health_restarts=previous.health_restarts, error=previous.error)
         self._put(ProgramReport(namespec, run.run_id, run))
 
     def _holds_autostart(self, namespec: str) -> bool:

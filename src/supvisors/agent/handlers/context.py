@@ -54,7 +54,7 @@ class Strategies:
 
     auto_fence: bool
     starting: StartingStrategy
-    conciliation: ConciliationStrategy
+    conciliation: ConciliationStrategy | None
     extra_args: ExtraArgs = ExtraArgs.ALL
 
 

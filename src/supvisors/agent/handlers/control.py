@@ -298,7 +298,7 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
     """Resolve all conflicts (processes that run on too many hosts) with the given strategy."""
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
     chosen = chosen or context.strategies.conciliation
-    if chosen is ConciliationStrategy.USER:
+    if chosen is None or chosen is ConciliationStrategy.USER:
         raise CommandRejectedError("BAD_ARGUMENTS", rejections.USER_STRATEGY)
     if not context.view.conflicts:
         raise CommandRejectedError("FAILED", rejections.NO_CONFLICT)

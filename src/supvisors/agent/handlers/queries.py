@@ -53,10 +53,12 @@ def master_address(context: CommandContext) -> str:
 
 def strategies(context: CommandContext) -> object:
     """Return the configured strategies by option name, and the lists of all strategies."""
+    # Clients expect the name of a strategy, and without one a conflict waits for an operator.
+    conciliation = context.strategies.conciliation or ConciliationStrategy.USER
     return {
         "auto_fence": context.strategies.auto_fence,
         "starting_strategy": context.strategies.starting.name,
-        "conciliation_strategy": context.strategies.conciliation.name,
+        "conciliation_strategy": conciliation.name,
         "starting_strategies": [each.name for each in StartingStrategy],
         "conciliation_strategies": [each.name for each in ConciliationStrategy],
     }

@@ -311,10 +311,10 @@ class DesiredStates:
         """Return the desired state to send to a member (a host that cannot become master).
 
         Returns:
-            the records for the member's programs, and the locations of those programs that are
-            assigned to other hosts.
+            the records for the member and its programs, and the locations of those programs that
+            are assigned to other hosts.
         """
-        keys: dict[Key, None] = {}
+        keys: dict[Key, None] = {("desired", "", member.name): None}
         locations = []
         for process in self._processes.known_to(member):
             name = process.namespec

@@ -82,8 +82,12 @@ class WaitingRequests:
         self._waits: list[_Wait] = []
 
     def applications_on(self, host: str) -> list[str]:
-        """Return the applications that have a live run on a host."""
-        outcomes = (each for each in self._reconciler.of_host(host) if _runs_on(each, host))
+        """Return the applications that have a live run on a host, or wait for it to return."""
+        outcomes = (
+            each
+            for each in self._reconciler.of_host(host)
+            if _runs_on(each, host) or each.status.reason is Reason.HOST_SHUT_DOWN
+        )
         names = {application_of(outcome.slot.namespec) for outcome in outcomes}
         return sorted(filter(self._slots.is_managed, names))
 

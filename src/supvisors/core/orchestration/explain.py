@@ -5,6 +5,7 @@ No decision depends on these texts.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
 from typing import Final
@@ -24,7 +25,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, obstacle
-from supvisors.core.reconciler.status import RESTARTS_MAX, START_TIMEOUT_S
+from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.core.records import Cause, CauseKind
 from supvisors.model import (
     BY_AUTOSTART,
@@ -53,6 +54,7 @@ _EVENTS: Final[Mapping[CauseKind, str]] = {
     CauseKind.COLD_START: "automatic start after all directors were down",
     CauseKind.CRASH: "RESTART_PROCESS: {subject} failed on {address}",
     CauseKind.HOST_LOST: "RESTART_PROCESS: {subject} was lost with {address}",
+    CauseKind.HOST_SHUT_DOWN: "RESTART_PROCESS: {subject} ended with the shutdown of {address}",
     CauseKind.HOST_RETURNED: "automatic start after {address} returned",
     CauseKind.SUPERVISORD_DIED: "the supervisord of {address} died",
     CauseKind.SELF_FENCE: "self_fence: {subject} lost its lease on {address}",
@@ -61,7 +63,9 @@ _EVENTS: Final[Mapping[CauseKind, str]] = {
     CauseKind.START_FAILURE_STOPS_APPLICATION: "STOP: {subject} could not be started",
     CauseKind.UPDATE_RESTARTS_APPLICATION: "automatic start after an update on {address}",
     CauseKind.HOME_CHANGED: "automatic start after the application left {address}",
+    CauseKind.HOME_FAILED: "the application leaves {address}, where {subject} keeps failing",
     CauseKind.CONFLICT: "{strategy}: {subject} ran on several hosts",
+    CauseKind.HOST_RECONNECTED: "{address} returned with a copy that had been replaced",
 }
 
 _START: Final = "run 'supvisors start {name}' to start it"
@@ -77,9 +81,13 @@ _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy
 _MEET: Final = rejections.meet_requirement("{subject}")
 _NOT_LOCAL: Final = "give the command on another host, or choose another strategy with --strategy"
 _UNHEALTHY: Final = (
-    "run 'supvisors tail {name} --address {host}' to see its output. Its host restarts it at most "
-    "five times in ten minutes, and otherwise leaves it running"
+    "run 'supvisors tail {name} --address {host}' to see its output. If restarts do not help, it "
+    "is left running, and restarted again within ten minutes"
 )
+_KEEPS_TRYING: Final = (
+    _ERRORS + ". Once it is fixed, it starts by itself, or at once with 'supvisors start {name}'"
+)
+_NOWHERE_ELSE: Final = "because no other host can run it"
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -146,8 +154,16 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "run 'supvisors start {name}' to start it now, or 'supvisors stop {name}' to keep it down",
     ),
     (State.FAILED, Reason.HOST_SHUT_DOWN): (
-        "the supervisord of {subject} was shut down. Not moved because a shutdown is not a failure",
+        "the supervisord of {subject} was shut down. Not moved {policy}",
         _RECOVER,
+    ),
+    (State.FAILED, Reason.BACK_OFF): (
+        "{last_failure}. The cluster keeps trying, and the next attempt is due {next_attempt}",
+        _KEEPS_TRYING,
+    ),
+    (State.FAILED, Reason.RETRYING): (
+        "{last_failure}. The cluster keeps trying, and an attempt is in progress on {subject}",
+        _KEEPS_TRYING,
     ),
     (State.FAILED, Reason.HOST_UNREACHABLE): (
         "{subject} does not report. Not started elsewhere because it may still be running there",
@@ -160,7 +176,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "'supvisors restart {name}', or raise 'within' if it needs more time",
     ),
     (State.FAILED, Reason.RESTART_LIMIT): (
-        f"it was restarted {RESTARTS_MAX} times and crashed again on {{subject}}: given up",
+        "{last_failure}. Given up because its restart_limit is {restart_limit}",
         _RETRY,
     ),
     (State.FAILED, Reason.START_OVERDUE): (
@@ -183,6 +199,10 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     ),
     (State.STOPPING, Reason.NONE): ("it is being stopped in stop_sequence order ({cause})", ""),
     (State.RELOCATING, Reason.NONE): ("it is stopping on {host} ({cause})", ""),
+    (State.RELOCATING, Reason.HOST_SHUT_DOWN): (
+        "its supervisord on {subject} is shutting down",
+        "",
+    ),
     (State.WAITING, Reason.HOST_UNREACHABLE): ("it waits for {subject} to report", _AGENT),
     (State.WAITING, Reason.FENCING): (
         "{subject} does not report. Not started elsewhere before it has certainly stopped there, "
@@ -190,7 +210,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         _AGENT,
     ),
     (State.WAITING, Reason.UPDATE_IN_PROGRESS): ("it waits for an update on {subject}", ""),
-    (State.WAITING, Reason.BACK_OFF): ("it will be started again after a pause ({cause})", ""),
+    (State.WAITING, Reason.START_REJECTED): ("it will be started again in a moment ({cause})", ""),
     (State.WAITING, Reason.APPLICATION_RESTARTS): (
         "its application will be restarted {policy}",
         "",
@@ -267,11 +287,16 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         unplaced = no_local_host(cluster, slot, status.subject)
     elif status.reason is Reason.NO_HOST_FITS:
         unplaced = no_host(cluster, slot, failed_hosts)
+    waits_for_host = status.reason is Reason.HOST_SHUT_DOWN and slot.rule.is_service
+    wait_s = math.ceil((status.deadline_s or 0.0) - cluster.now_s)
     text = text.format(
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
-        policy=failure_policy(slot.rule),
+        policy=_NOWHERE_ELSE if waits_for_host else failure_policy(slot.rule),
+        last_failure=_failure(outcome),
+        next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",
+        restart_limit=slot.rule.restart_limit,
         not_automatic=_why_not_automatic(slot.rule),
         no_host=unplaced,
         failures=_start_errors(slot, failed_hosts[:HOSTS_MAX]),
@@ -283,6 +308,21 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         until=_until(slot),
     )
     return text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+
+
+def _failure(outcome: Outcome) -> str:
+    """Return a phrase for the latest failure of a program that has failed repeatedly."""
+    slot = outcome.slot
+    run = slot.run
+    if run is None or outcome.status.state is not State.FAILED:
+        return ""
+    if run.phase is Phase.START_FAILED:
+        hosts = failed_hosts_of(outcome) or (run.address,)
+        return f"it does not start on {_start_errors(slot, hosts[-HOSTS_MAX:])}"
+    if not run.is_alive:
+        return f"it has failed on {run.address}{_start_error(slot, run.address)}"
+    host = next((each for each in (run.address, *slot.reports) if _start_error(slot, each)), "")
+    return f"it has failed on {host}{_start_error(slot, host)}" if host else "it keeps failing"
 
 
 def readiness_check(rule: ProcessRule) -> str:
@@ -323,7 +363,9 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
         strategy = cluster.conciliation_strategy
         text = f". It also runs on {', '.join(duplicates)}, although its rule allows only one copy"
         if strategy is ConciliationStrategy.USER:
-            text += ". No copy is stopped because conciliation_strategy is USER (the default)"
+            text += ". No copy is stopped because conciliation_strategy is USER"
+        elif strategy is None:
+            text += ". No copy is stopped because conciliation_strategy is not set"
         return text
     is_running = outcome.status.state is State.READY and outcome.slot.live_runs
     if is_running and cluster.host(_host(outcome)).state is HostState.UNREACHABLE:
@@ -547,7 +589,7 @@ def _start_errors(slot: Slot, hosts: Sequence[str]) -> str:
 
 
 def _start_error(slot: Slot, host: str) -> str:
-    """Return a host's explanation of a failed start in parentheses, or '' if it has none."""
+    """Return a host's explanation of a program's failure in parentheses, or '' if it has none."""
     report = slot.reports.get(host)
     error = report.run.error if report is not None and report.run is not None else ""
     return f" ({error})" if error else ""

@@ -12,7 +12,7 @@ from supvisors.core.messages import HostLost
 from supvisors.core.reconciler.model import Host, HostState
 from supvisors.core.records import Assignment, HostRecord, RunRecord, slot_key
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import ISOLATED_STATES, Address
+from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
 from supvisors.runs import Phase
@@ -76,7 +76,9 @@ class Hosts:
             and address.liveness.relay is None
             and not address.is_leaving
         )
+        is_present = state in (HostState.REPORTING, HostState.LATE)
         entry = self._coordinator.roster.get(name)
+        received_s = address.liveness.received_s
         host = Host(
             state,
             address.stream.boot or "",
@@ -88,6 +90,8 @@ class Hosts:
             renewed_s=0.0 if state is HostState.REPORTING else self.renewed_s.get(name, 0.0),
             node=entry.host if entry is not None and entry.host != name else "",
             labels=self._labels(address, state),
+            is_shutting_down=is_present and address.stream.leaving == "shutdown",
+            contact_s=received_s if state is HostState.LOST and received_s != NEVER else None,
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(address, not is_stable)

@@ -627,7 +627,13 @@ class Reconciler:
 _DUE: Final = (State.STARTABLE, State.UNSCHEDULABLE)
 #: The reasons of running slots that may wait to be replaced.
 _KEPT_RUNNING: Final = (Reason.NOT_READY, Reason.REQUIREMENT)
-_HOST_SHORTAGES: Final = (Reason.NO_HOST_FITS, Reason.START_FAILED, Reason.HOST_UNREACHABLE)
+_HOST_SHORTAGES: Final = (
+    Reason.NO_HOST_FITS,
+    Reason.START_FAILED,
+    Reason.BACK_OFF,
+    Reason.HOST_UNREACHABLE,
+    Reason.HOST_SHUT_DOWN,
+)
 
 
 def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
@@ -689,7 +695,7 @@ def _class_of(outcome: Outcome) -> Hashable:
         (own.state, own.reason, own.cause.kind, own.cause.timestamp),
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
-        run and (run.has_started, run.awaits_readiness, run.was_late),
+        run and (run.has_started, run.awaits_readiness, run.was_late, run.is_retry),
         run and run.cause.at_a_time and run.cause.timestamp,
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

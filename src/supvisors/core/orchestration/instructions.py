@@ -21,6 +21,7 @@ from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES
 from supvisors.core.records import Cause
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import NEVER
 from supvisors.model import CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Origin, Run, RunCommand
 
@@ -64,6 +65,7 @@ class HostInstructions:
     ) -> None:
         self._is_allowed = is_allowed
         self._rules_digest = rules_digest
+        self._addresses = shared.addresses
         self._local = shared.addresses.local
         self._labels = shared.labels
         self._processes = shared.processes
@@ -75,8 +77,9 @@ class HostInstructions:
         self._calls = coordinator.calls
         self._desired = desired
         self._changed_processes = shared.processes.follow()
-        #: The rules and whether a master was known; if either changes, all is computed again.
-        self._basis: tuple[RuleBook, bool] | None = None
+        #: The rules, whether a master was known, and whether this host was drained. If one of them
+        #: changes, all is computed again.
+        self._basis: tuple[RuleBook, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
         self._local_programs: set[str] = set()
@@ -111,11 +114,26 @@ class HostInstructions:
             unchecked = self._processes.rules if self._directors.is_member else NO_RULES
             groups = tuple(unchecked.applications)
             digest = self._rules_digest() or "none"
+            patterns = tuple(unchecked.patterns)
             instructions = Instructions(
-                timestamp, is_trusted, programs, groups, digest, tuple(unchecked.patterns)
+                timestamp, is_trusted, programs, groups, digest, patterns, self._silent_ms()
             )
             self._outbox.emit(InstructPlugin(instructions))
         self._stop_runs()
+
+    def _silent_ms(self) -> int:
+        """Return the value of `Instructions.silent_ms`."""
+        if self._leadership.master is not None:
+            return 0
+        now_s = self._clock.now
+        voters = (each for each in self._addresses if self._directors.may_lead(each.name))
+        contacts_s = sorted(now_s if v is self._local else v.liveness.received_s for v in voters)
+        contact_s = contacts_s[(len(contacts_s) - 1) // 2] if contacts_s else NEVER
+        return 1 if contact_s == NEVER else max(1, round((now_s - contact_s) * 1000))
+
+    @property
+    def _is_drained(self) -> bool:
+        return self._desired.drain(self._local.name) is not None
 
     def _take_outdated(self) -> set[str]:
         """Return and clear the names whose settings for the plugin may have changed."""
@@ -123,9 +141,9 @@ class HostInstructions:
         for namespec in self._changed_processes.take():
             if self._is_local(namespec) != (namespec in self._local_programs):
                 names.add(namespec)
-        basis = self._processes.rules, self._leadership.master is not None
-        if self._basis is None or basis[0] is not self._basis[0] or basis[1] != self._basis[1]:
-            self._is_changed |= self._basis is None or basis[0] is not self._basis[0]
+        basis = self._processes.rules, self._leadership.master is not None, self._is_drained
+        if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
+            self._is_changed = True
             self._basis = basis
             names.update(self._known)
             names.update(process.namespec for process in self._processes.known_to(self._local))
@@ -212,8 +230,9 @@ class HostInstructions:
         ends_cluster = strategy in CLUSTER_STRATEGIES and not is_excluded
         if ends_cluster and rule.is_by_index:
             ends_cluster = self._is_selected(namespec)
+        is_limited = rule.is_service and rule.restart_limit is not None
         reports_crashes = (
-            (strategy in _APPLICATION_STRATEGIES or ends_cluster)
+            (strategy in _APPLICATION_STRATEGIES or ends_cluster or is_limited)
             and not rule.wait_exit
             and self._leadership.master is not None
         )
@@ -222,6 +241,10 @@ class HostInstructions:
             reports_crashes=reports_crashes,
             self_fence_s=rule.self_fence,
             is_excluded=is_excluded,
+            # The master would not start it here again, and it may fit nowhere else.
+            counts_failures=rule.is_service and not is_excluded and not self._is_drained,
+            is_sequenced=rule.start_sequence > 0,
+            keeps_running=rule.keeps_running,
         )
 
     def _is_selected(self, namespec: str) -> bool:

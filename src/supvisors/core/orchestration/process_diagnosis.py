@@ -16,7 +16,15 @@ from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.orchestration import explain, remedies
 from supvisors.core.orchestration.progress import is_missing_replica
 from supvisors.core.orchestration.slots import application_of
-from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.reconciler.model import (
+    FAILURES,
+    IN_PROGRESS,
+    RETRIES,
+    Cluster,
+    Outcome,
+    Reason,
+    State,
+)
 from supvisors.core.records import CauseKind
 from supvisors.core.rulebook import is_automatic
 from supvisors.core.shared import Shared
@@ -45,6 +53,8 @@ _REPAIRS: Final = frozenset(
     {
         CauseKind.CRASH,
         CauseKind.HOST_LOST,
+        CauseKind.HOST_SHUT_DOWN,
+        CauseKind.HOME_FAILED,
         CauseKind.SELF_FENCE,
         CauseKind.SUPERVISORD_DIED,
         CauseKind.FAILURE_RESTARTS_APPLICATION,
@@ -135,7 +145,7 @@ class ProcessDiagnosis:
             down = None
             if process.in_conflict:
                 yield self._conflict(cluster, process)
-            elif process.present:
+            elif process.present and not _is_only_retrying(outcomes):
                 yield from self._running(cluster, process, outcomes, is_held=held is not None)
             else:
                 down = self._outage(
@@ -199,6 +209,9 @@ class ProcessDiagnosis:
                 f"{name} runs nowhere, because {reason}. Hint: see 'supvisors why {name}', and "
                 "correct <addresses> in the rules"
             )
+        elif retried := [each for each in outcomes if each.status.reason in RETRIES]:
+            reason = self._views.status(cluster, retried[0]).text
+            warning = _keeps_failing(name)
         elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
             warning = f"{name} is {self._state(process)}: {reason}. Hint: {found[1]}"
@@ -206,7 +219,8 @@ class ProcessDiagnosis:
             reason = _QUIT
             warning = (
                 f"{name} is {self._state(process)}: {reason}. Hint: run 'supvisors start {name}', "
-                "or set wait_exit in its rule if it is a job"
+                "and give it a health check so that such an exit counts as a failure. If it is a "
+                "job, set wait_exit in its rule instead"
             )
         elif awaited := self._awaited(process, outcomes):
             reason = self._views.status(cluster, awaited).text
@@ -307,11 +321,14 @@ class ProcessDiagnosis:
         for (process, address), crashes in self._processes.crashes.items():
             name = process.namespec
             info = process.infos[address]
+            outcomes = self._views.outcomes(name)
             is_restarted = process.is_alive_at(address) or (
-                not process.alive and self._is_in_progress(self._views.outcomes(name))
+                not process.alive and self._is_in_progress(outcomes)
             )
+            own = (each for each in outcomes if each.slot.replica in ("", address.name))
             if (
                 is_restarted
+                and not any(each.status.reason in RETRIES for each in own)
                 and address.state is AddressState.RUNNING
                 and crash_loop.is_looping(crashes, info, self._age_s(address, info.event_ns))
             ):
@@ -355,9 +372,10 @@ class ProcessDiagnosis:
     def _running(
         self, cluster: Cluster, process: Process, outcomes: Sequence[Outcome], *, is_held: bool
     ) -> Iterator[Finding]:
-        """Yield the findings about a process that runs: overdue stops, and missing copies."""
+        """Yield findings about a process that runs: overdue stops, misplaced or missing copies."""
         name = process.namespec
         for outcome in outcomes:
+            yield from _misplaced(cluster, outcome) if process.managed else ()
             if outcome.status.reason is Reason.STOP_OVERDUE:
                 status = self._views.status(cluster, outcome)
                 warning = f"{name} is {self._state(process)}: {status.text}. Hint: {status.hint}"
@@ -373,7 +391,14 @@ class ProcessDiagnosis:
         """Yield a finding for each host on which a copy has failed, or should run and does not."""
         name = process.namespec
         by_host = {outcome.slot.replica: outcome for outcome in outcomes}
-        for address in self._addresses.of(process.absent):
+        retried = {host: each for host, each in by_host.items() if each.status.reason in RETRIES}
+        for where, outcome in retried.items():
+            warning = _keeps_failing(name, where)
+            reason = self._views.status(cluster, outcome).text
+            actions = remedies.for_copy(cluster, process, where, outcome)
+            cause = ProblemCause.PROCESS_FAILED
+            yield _about(process, cause, "is down", warning, reason, where, actions)
+        for address in self._addresses.of(process.absent - self._addresses.set_of(retried)):
             info = process.infos[address]
             where = address.name
             replica = by_host.get(where)
@@ -502,6 +527,32 @@ def _is_suspect(process: Process, applications: Mapping[str, ApplicationStatus])
     if state is ProcessState.FATAL or (state is ProcessState.EXITED and process.rule.required):
         return True
     return process.managed and (not is_single or _has_failure(applications.get(process.group)))
+
+
+def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
+    """Return whether the only processes of a program are attempts after repeated failures."""
+    return {each.status.reason for each in outcomes if each.slot.live_runs} == {Reason.RETRYING}
+
+
+def _keeps_failing(name: str, host: str = "") -> str:
+    """Return a warning that is the same during and between all attempts, so that it lasts."""
+    return (
+        f"{name} keeps failing{host and f' on {host}'}, and the cluster keeps trying to start it. "
+        f"Hint: run 'supvisors why {name}' to see the last error and the time of the next attempt"
+    )
+
+
+def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
+    """Yield a warning if a program runs on a host that its rule does not allow."""
+    slot = outcome.slot
+    run = slot.run
+    if run and run.is_active and not explain.is_allowed(cluster, slot, run.address):
+        name = slot.namespec
+        fix = f"stop {name} --address {run.address}" if slot.replica else f"restart {name}"
+        yield Finding(
+            f"{name} runs on {run.address}, which its rule does not allow. Hint: run 'supvisors "
+            f"{fix}' to take it off that host, or correct <addresses> in the rules"
+        )
 
 
 def _has_failure(application: ApplicationStatus | None) -> bool:

@@ -15,18 +15,19 @@ from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
     IN_PROGRESS,
+    RETRIES,
     Cluster,
     Outcome,
     Reason,
     State,
 )
-from supvisors.core.records import CauseKind
 from supvisors.core.shared import Shared
 from supvisors.core.state.application_table import NO_PROGRESS, Progress
 from supvisors.model import ApplicationState
+from supvisors.runs import Phase
 
 #: These failures are recorded in the table, so they hold even without a master.
-_RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED})
+_RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.BACK_OFF})
 
 
 class _Mark(Enum):
@@ -35,6 +36,7 @@ class _Mark(Enum):
     ORDERED_START = auto()
     ORDERED_STOP = auto()
     DUE = auto()
+    RETRY = auto()
     RUNNING = auto()
     COMPLETED = auto()
     MISSING_REPLICA = auto()
@@ -133,7 +135,8 @@ class ProgressTracker:
             if is_current or outcome.status.reason in _RECORDED_FAILURES
         }
         if not fatal or _Mark.RUNNING in marked:
-            self._fatal.discard(name)
+            if _Mark.RETRY not in marked:
+                self._fatal.discard(name)
             # Until a start that is due shows, the state from before the failure would reappear.
             if not (is_current and _Mark.DUE in marked):
                 self._processes.override(name, "")
@@ -156,15 +159,19 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
     slot = outcome.slot
     if is_ordered and status.state in IN_PROGRESS:
         yield _Mark.ORDERED_STOP if status.state in BEING_STOPPED else _Mark.ORDERED_START
-    if status.state in (State.STARTABLE, State.STARTING):
+    if status.state in (State.STARTABLE, State.STARTING) or status.reason is Reason.RETRYING:
         yield _Mark.DUE
+    if status.reason in RETRIES:
+        yield _Mark.RETRY
     if status.reason is Reason.COMPLETED:
         yield _Mark.COMPLETED
     elif slot.replica and status.state in (State.READY, State.OUTDATED):
         yield _Mark.RUNNING
     if is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
-    if (
+    # After a crash, Supervisor's own state is EXITED, which fits a program that starts again.
+    is_paused = status.reason is Reason.BACK_OFF and slot.run and slot.run.phase is Phase.CRASHED
+    if not is_paused and (
         status.state is State.UNSCHEDULABLE
         or status.reason in _RECORDED_FAILURES
         or status.reason is Reason.START_OVERDUE
@@ -180,6 +187,4 @@ def is_missing_replica(outcome: Outcome) -> bool:
         return False
     if not slot.candidates:
         return False  # its host no longer has the program
-    if status.state in IN_PROGRESS:
-        return status.reason is Reason.BACK_OFF and status.cause.kind is CauseKind.CRASH
-    return status.state not in (State.READY, State.ABSENT)
+    return status.state not in (State.READY, State.ABSENT, *IN_PROGRESS)

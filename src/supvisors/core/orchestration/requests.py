@@ -353,7 +353,9 @@ class Requests:
                     f"ended, run 'supvisors start {name} --address {cause.address}'"
                 )
                 raise RequestRejectedError("FAILED", text)
-            if not process.awake:
+            outcome = self._reconciler.get(slot_key(name))
+            awaits_host = outcome is not None and outcome.status.reason is Reason.HOST_SHUT_DOWN
+            if not process.awake and not awaits_host:
                 text = (
                     f"{name} is not running, so there is nothing to move. Hint: run 'supvisors "
                     f"start {name} --address {cause.address}'"
@@ -476,6 +478,7 @@ class Requests:
             outcome is not None
             and _is_active(outcome.slot)
             and outcome.status.state is not State.STOPPING
+            and outcome.status.reason is not Reason.RETRYING
         )
 
     def _active_hosts(self, process: Process) -> list[str]:

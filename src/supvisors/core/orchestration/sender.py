@@ -102,7 +102,12 @@ class CommandSender:
             self._leadership.vote,
             cause=describe(run.stop_requested or run.cause, namespec),
             run=RunCommand(
-                run.incarnation, run.run_id, run.generation, run.round, run.self_fence_s
+                run.incarnation,
+                run.run_id,
+                run.generation,
+                run.round,
+                run.self_fence_s,
+                run.failures if command.action == "start" else 0,
             ),
             is_void=lambda: self._command(identity) is None,
         )

@@ -45,7 +45,7 @@ class Slots:
     Attributes:
         hosts: by name; the caller keeps them up to date.
         ending: the command that restarts or shuts down the cluster, or None.
-        elected_s: see `Cluster`.
+        elected_s, rules_at: see `Cluster`.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class Slots:
         desired: DesiredStates,
         hosts: Mapping[str, Host],
         starting: StartingStrategy,
-        conciliation: ConciliationStrategy,
+        conciliation: ConciliationStrategy | None,
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
@@ -77,6 +77,7 @@ class Slots:
         self.hosts = hosts
         self.ending: Cause | None = None
         self.elected_s: float | None = None
+        self.rules_at = 0
 
     def cluster(self, *, may_act: bool, pending: int = 0) -> Cluster:
         """Return the cluster-wide input of `reconcile()`, such as the hosts and the time."""
@@ -92,6 +93,7 @@ class Slots:
             self._starting,
             self._conciliation,
             self.elected_s,
+            self.rules_at,
         )
 
     def record(self, application: str) -> ApplicationRecord:

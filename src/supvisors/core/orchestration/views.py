@@ -24,8 +24,7 @@ from supvisors.core.reconciler.model import (
     Slot,
     State,
 )
-from supvisors.core.reconciler.rounds import APPLICATION_STARTS
-from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
+from supvisors.core.records import APPLICATION_STARTS, Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import LostHostState, Process
@@ -37,7 +36,7 @@ from supvisors.core.view import (
     SlotStatus,
     replica_name,
 )
-from supvisors.model import AddressState, ProcessState
+from supvisors.model import ALL_ADDRESSES, AddressState, ProcessState
 
 _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,
@@ -83,7 +82,8 @@ class Views:
         self.diagnosis = ProcessDiagnosis(shared, self)
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, Outcome] = {}
-        #: The slots that are not ready, except those whose start was never requested.
+        #: The slots that are not ready, except those whose start was never requested, and those
+        #: that run on a host that their rule may exclude.
         self._irregular: set[Key] = set()
         self.is_current = False
         self.revision = 0
@@ -105,7 +105,8 @@ class Views:
                 self._unplanned[slot.key] = outcome
                 self._show_fenced_runs(slot)
                 status = outcome.status
-                if status.state is not State.READY and status.reason is not Reason.NOT_REQUESTED:
+                is_regular = status.state is State.READY or status.reason is Reason.NOT_REQUESTED
+                if not is_regular or _may_be_misplaced(slot):
                     self._irregular.add(slot.key)
         self._publish()
 
@@ -309,7 +310,8 @@ class Views:
         """Return the state of a program or replica, with its explanation."""
         status = outcome.status
         replica = outcome.slot.replica
-        if status.state in _NEED_MASTER and not self.is_current:
+        is_due = status.reason is Reason.BACK_OFF and status.deadline_s is None
+        if (status.state in _NEED_MASTER or is_due) and not self.is_current:
             return SlotStatus(replica, State.WAITING, "no_master", *_NO_MASTER)
         blocker = ""
         if status.reason is Reason.REQUIREMENT:
@@ -330,6 +332,11 @@ class Views:
         elif process.present:
             state = "down on some hosts"
         return explain.describe_blocker(state, process.rule)
+
+
+def _may_be_misplaced(slot: Slot) -> bool:
+    is_restricted = slot.rule.addresses != ALL_ADDRESSES
+    return is_restricted and any(run.address not in slot.candidates for run in slot.live_runs)
 
 
 def _why_not(

@@ -9,7 +9,7 @@ The functions here need all slots of the application. A colocated application ha
 from __future__ import annotations
 
 from collections import ChainMap, Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -35,9 +35,15 @@ from supvisors.core.reconciler.placement import (
     place_of,
     strategy_of,
 )
-from supvisors.core.reconciler.status import next_attempt, own_status, relocation_cause
+from supvisors.core.reconciler.status import (
+    is_retried,
+    must_leave_host,
+    next_attempt,
+    own_status,
+    relocation_cause,
+)
 from supvisors.core.records import Cause, CauseKind, RunRecord
-from supvisors.model import Distribution, StartingStrategy
+from supvisors.model import Distribution, RunningFailureStrategy, StartingStrategy
 from supvisors.runs import Phase
 
 #: The reason for each start that is due, by namespec.
@@ -137,11 +143,18 @@ def _due_starts(outcomes: Sequence[Outcome]) -> _Starts:
 
 
 def _choose(
-    cluster: Cluster, application: Application, slots: Sequence[Slot], starts: _Starts
+    cluster: Cluster,
+    application: Application,
+    slots: Sequence[Slot],
+    starts: _Starts,
+    excluded: str = "",
 ) -> _Layout | None:
     """Return the hosts of an application's programs in a new home, or None if no place qualifies.
 
     A place must have the sequenced programs and those in `starts`, and room for all of them.
+
+    Args:
+        excluded: a place that does not qualify.
     """
     cluster = _without(cluster, slots)
     needed = [slot for slot in slots if slot.namespec in starts or _is_sequenced(slot)]
@@ -149,6 +162,7 @@ def _choose(
     for name in _addresses(needed):
         if _is_usable(cluster, name):
             places.setdefault(place_of(cluster, application, name), []).append(name)
+    places.pop(excluded, None)
     # Hosts that are late are waited for only if no place qualifies without them.
     ready = {
         place: [name for name in names if cluster.host(name).accepts_starts]
@@ -189,12 +203,14 @@ def _best_place(
 ) -> str:
     """Return the target of a move, else the previous home, else the choice of the strategy.
 
-    The previous home is not preferred for an operator's start, or if a strategy was named.
+    The previous home is not preferred for an operator's start, or if a strategy was named. If it
+    has failed, the places are tried in turn.
     """
     moves = sorted(filter(None, map(pending_move, slots)), reverse=True)
     hosts = [move.address for move in moves]
     hosts += (job.address for job in _completed_jobs(application, slots))
     preferred = [place_of(cluster, application, name) for name in hosts]
+    preferred += _places_after_failure(cluster, application, slots)
     if cause.kind not in _STARTS and not cause.strategy:
         preferred.append(application.record.home)
     for place in preferred:
@@ -207,6 +223,22 @@ def _best_place(
     chosen = best_host(cluster, strategy, names)
     assert chosen is not None, "each of the places has a program"
     return place_of(cluster, application, chosen)
+
+
+def _places_after_failure(
+    cluster: Cluster, application: Application, slots: Sequence[Slot]
+) -> list[str]:
+    """Return the places in the order in which to try them after a failure in the home, or []."""
+    record = application.record
+    failed = next((slot for slot in slots if slot.namespec == record.cause.subject), None)
+    if record.cause.kind is not CauseKind.HOME_FAILED or failed is None or failed.run is None:
+        return []
+    if failed.run.round == record.round or failed.run.generation < failed.desired.generation:
+        return []
+    places = list(dict.fromkeys(place_of(cluster, application, n) for n in _addresses(slots)))
+    left = place_of(cluster, application, record.cause.address)
+    index = places.index(left) + 1 if left in places else 0
+    return places[index:] + places[:index]
 
 
 def _completed_jobs(application: Application, slots: Iterable[Slot]) -> list[RunRecord]:
@@ -339,6 +371,49 @@ def reason_to_leave(
         return None
     status = _departure(cluster, application, slots)
     return status.cause if status and status.reason is Reason.APPLICATION_MOVES else None
+
+
+def failed_homes(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> Iterator[tuple[Cause, bool]]:
+    """Yield a reason to move an application if a required program does not work in its home.
+
+    Each comes with whether the move also retries the other programs that had failed.
+    """
+    slots = [outcome.slot for outcome in outcomes]
+    live = [slot for slot in slots if slot.live_runs]
+    if any(slot.desired.is_disabled or _has_unmet_elsewhere(application, slot) for slot in live):
+        return  # that program could not start again
+    for outcome in outcomes:
+        slot = outcome.slot
+        run = slot.run
+        status = outcome.own_status
+        is_due = status.state is State.STARTABLE or status.reason is Reason.APPLICATION_RESTARTS
+        if not (is_due and run and must_leave_host(slot, run) and slot.rule.required):
+            continue
+        if is_superseded(application, slot, run) or run.generation < slot.desired.generation:
+            continue
+        if (
+            cluster.predates_rules(run)
+            or status.cause.at_a_time
+            or not is_retried(slot, status.cause)
+        ):
+            continue
+        home = place_of(cluster, application, run.address)
+        if home not in occupied(cluster, application, slots)[:1] and live:
+            continue  # it has failed outside the home
+        at_home = replace(slot, home=_hosts_at(cluster, application, home))
+        if next_attempt(cluster, application, at_home).failed_hosts:
+            continue  # the pass goes on with another host of the node
+        cause = Cause(kind=CauseKind.HOME_FAILED, subject=slot.namespec, address=run.address)
+        starts = {each.namespec: cause for each in (slot, *live)}
+        if _choose(cluster, application, slots, starts, excluded=home):
+            strategy = slot.rule.running_failure_strategy
+            yield cause, strategy is RunningFailureStrategy.RESTART_APPLICATION
+
+
+def _has_unmet_elsewhere(application: Application, slot: Slot) -> bool:
+    return any(each.entry.partition(":")[0] != application.record.name for each in slot.unmet)
 
 
 def reason_to_repeat_jobs(

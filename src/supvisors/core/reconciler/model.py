@@ -52,6 +52,8 @@ class Host:
         renewed_s: unless it reports, when this agent last renewed its lease; otherwise 0.
         node: its host string in the roster, or '' if that equals its name.
         labels: its option `labels`. They only explain why it is not among a slot's candidates.
+        is_shutting_down: its supervisord is stopping all programs in order to exit.
+        contact_s: if it is lost, when its last heartbeat arrived. Otherwise, or if none did, None.
     """
 
     state: HostState = HostState.LOST
@@ -64,6 +66,8 @@ class Host:
     renewed_s: float = 0.0
     node: str = ""
     labels: tuple[str, ...] = ()
+    is_shutting_down: bool = False
+    contact_s: float | None = None
 
 
 _REMOVED_HOST: Final = Host()
@@ -79,6 +83,8 @@ class Cluster:
         pending: the number of pending runs on reporting hosts.
         cold_starts: see `ClusterRecord`.
         ending: the command that restarts or shuts down the cluster, or None.
+        conciliation_strategy: None if the option is not set.
+        rules_at: the timestamp of the stored rules, or 0. Earlier failures have a lower `ended_at`.
         elected_s: when the caller took office as master, or None if it is not in office. No lease
             counts from a later time, except by `Host.renewed_s`.
     """
@@ -91,12 +97,17 @@ class Cluster:
     cold_starts: int = 0
     ending: Cause | None = None
     starting_strategy: StartingStrategy = StartingStrategy.CONFIG
-    conciliation_strategy: ConciliationStrategy = ConciliationStrategy.USER
+    conciliation_strategy: ConciliationStrategy | None = None
     elected_s: float | None = None
+    rules_at: int = 0
 
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""
         return self.hosts.get(name, _REMOVED_HOST)
+
+    def predates_rules(self, run: RunRecord) -> bool:
+        """Return whether a run failed under earlier rules, so that it stops no other program."""
+        return 0 < run.ended_at < self.rules_at
 
     def node(self, name: str) -> str:
         """Return the node of a host. The hosts with the same host string form one node."""
@@ -273,7 +284,10 @@ class Reason(StrEnum):
 
     START_FAILED = "start_failed"
     RESTART_LIMIT = "restart_limit"
+    #: The program has failed repeatedly, and is between two attempts or in the middle of one.
     BACK_OFF = "back_off"
+    RETRYING = "retrying"
+    START_REJECTED = "start_rejected"
     APPLICATION_RESTARTS = "application_restarts"
     APPLICATION_MOVES = "application_moves"
     #: `subject` is the only host that the strategy LOCAL allows, otherwise ''.
@@ -288,6 +302,17 @@ class Reason(StrEnum):
     ROLLING_RESTART_FAILED = "rolling_restart_failed"
     #: `subject` is an unmet entry of `requires`.
     REQUIREMENT = "requirement"
+
+
+#: The reasons of a failed program that the master keeps trying to start.
+RETRIES: Final = frozenset({Reason.BACK_OFF, Reason.RETRYING})
+#: The failures that are due to a program, and not to the absence of a host.
+OWN_FAILURES: Final = RETRIES | {
+    Reason.START_FAILED,
+    Reason.NOT_READY,
+    Reason.CRASHED,
+    Reason.RESTART_LIMIT,
+}
 
 
 @dataclass(frozen=True, slots=True)

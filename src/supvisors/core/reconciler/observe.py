@@ -10,13 +10,11 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
-from supvisors.core.reconciler.placement import unreported_start
+from supvisors.core.reconciler.placement import place_of, unreported_start
 from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import FAILED_HEALTH, ConciliationStrategy
-from supvisors.runs import ACTIVE_PHASES, Origin, Phase, Run
+from supvisors.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
 
-#: After running for this long, a program has all its restart attempts again.
-STABLE_S: Final = 600.0
 #: The master waits this much longer than a host needs to fence a run, because clocks drift and
 #: hosts are slow.
 FENCE_MARGIN: Final = 4 / 3
@@ -28,13 +26,15 @@ _PROGRESS: Final = {
     Phase.STOPPED_BY_UPDATE: 4,
 }
 _ENDING: Final = 3
+_FAILOVERS: Final = (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN, CauseKind.HOST_RETURNED)
+_LOCAL_STARTS: Final = (CauseKind.MANUAL_START, CauseKind.AUTOSTART)
 
 
 def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     """Return a program or replica with its assignment updated from the hosts' reports."""
     previous = slot.assignment
     records = [previous.run, *previous.others] if previous is not None else []
-    updated = [_rejoin(application, each, _update(cluster, slot, each)) for each in records]
+    updated = [_rejoin(cluster, application, r, _update(cluster, slot, r)) for r in records]
     found = _unassigned_runs(cluster, application, slot, updated)
     if previous is None:
         if not found:
@@ -53,13 +53,21 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
         cause = Cause(kind=CauseKind.MANUAL_STOP, address=assignment.run.address)
         others = tuple(replace(each, stop_requested=cause) for each in others)
     run = _satisfy_commands(application, slot, assignment.run)
+    # An operator's start takes over an attempt that is in progress.
+    is_reset = run.is_retry and run.generation > assignment.run.generation
     if run is not assignment.run or others != assignment.others:
         assignment = replace(assignment, run=run, others=others)
     if assignment == previous:
         return slot
     was_running = previous is not None and previous.run.phase is Phase.RUNNING
-    if was_running and cluster.now_s >= slot.changed_s + STABLE_S:
-        assignment = replace(assignment, restart_attempts=0)
+    # A process with more failures may have been UNHEALTHY all that time.
+    if was_running and run.failures <= HOST_FAILURES_MAX:
+        is_reset |= cluster.now_s >= slot.changed_s + STABLE_S
+    if is_reset:
+        run = replace(run, is_retry=False)
+        assignment = replace(
+            assignment, run=run, restart_attempts=0, failed_hosts=(), unhealthy_hosts=()
+        )
     return replace(slot, assignment=assignment, changed_s=cluster.now_s)
 
 
@@ -136,16 +144,25 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     return _end(cluster, record, Phase.LOST)
 
 
-def _rejoin(application: Application, before: RunRecord, run: RunRecord) -> RunRecord:
+def _rejoin(
+    cluster: Cluster, application: Application, before: RunRecord, run: RunRecord
+) -> RunRecord:
     """Mark a run that survived the presumed loss of its host as current, so it is not stopped.
 
     If a failover has already replaced the run, the two copies are treated as a conflict.
     """
     record = application.record
-    is_failover = record.cause.kind in (CauseKind.HOST_LOST, CauseKind.HOST_RETURNED)
-    if before.is_presumed and run.is_active and is_failover and run.round >= record.retry_round:
-        return replace(run, round=record.round)
-    return run
+    has_survived = before.is_presumed and run.is_active and run.round >= record.retry_round
+    if not has_survived or record.cause.kind not in _FAILOVERS:
+        return run
+    if application.rule.is_colocated and cluster.conciliation_strategy is None:
+        home = place_of(cluster, application, run.address)
+        for slot in application.slots:
+            other = slot.run and _update(cluster, slot, slot.run)
+            is_working = other and other.is_active and other.has_started and not other.was_late
+            if other and is_working and place_of(cluster, application, other.address) != home:
+                return run  # the application has moved, and must not be split
+    return replace(run, round=record.round)
 
 
 def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
@@ -158,8 +175,11 @@ def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
 
 def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
     """Copy the reported status of a run, unless the table already has a later one."""
-    if run.health in FAILED_HEALTH and _is_unproven(run) and _is_unproven(record):
-        record = replace(record, was_late=True)
+    is_late = run.health in FAILED_HEALTH and _is_unproven(run) and _is_unproven(record)
+    if is_late and not record.was_late:
+        record = replace(record, was_late=True, ended_at=record.ended_at or cluster.timestamp)
+    if run.failures != record.failures and record.phase is Phase.RUNNING:
+        record = replace(record, failures=run.failures)  # so that `changed_s` restarts the uptime
     reported = _PROGRESS.get(run.phase, _ENDING), not run.is_alive, not _is_unproven(run)
     known = _PROGRESS.get(record.phase, _ENDING), not record.is_alive, not _is_unproven(record)
     # A command that was delayed may still begin a run that the master has given up.
@@ -182,6 +202,8 @@ def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
         awaits_readiness=run.awaits_readiness,
         ended_at=ended_at,
         is_presumed=False,
+        failures=run.failures,
+        was_unhealthy=run.was_unhealthy,
     )
 
 
@@ -244,6 +266,8 @@ def _new_record(
         is_new = application.is_managed or slot.assignment is not None
         generation = (generation or slot.desired.generation) if is_new else 0
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
+    if run.origin is Origin.MASTER and slot.run and slot.run.cause.kind not in _LOCAL_STARTS:
+        record = replace(record, is_replaced=True)  # another master has started this copy
     record = _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
     return _update(cluster, slot, record)
 
@@ -287,14 +311,22 @@ def _adopt(
     if candidates:
         run = max(candidates, key=lambda each: each.generation)
         attempts = assignment.restart_attempts if run.generation <= assigned.generation else 0
+        run = replace(run, is_replaced=False, replaced_after_ms=0)
         return Assignment(slot.namespec, slot.replica, run, restart_attempts=attempts)
     return assignment if assigned is assignment.run else replace(assignment, run=assigned)
 
 
 def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord) -> bool:
-    """Return whether an operator stopped a run while the master was replacing it as lost."""
-    was_replaced = any(each.is_presumed and is_same_run(each, run) for each in previous.others)
-    return was_replaced and not run.is_presumed and is_stopped_by_operator(slot, run)
+    """Return whether an operator stopped a run before the master replaced it as lost.
+
+    A later stop ends only the old copy. The host and the master have each measured the time from
+    their last contact, so their clocks need not agree.
+    """
+    old = next((each for each in previous.others if is_same_run(each, run)), None)
+    if not (old and old.is_presumed) or run.is_presumed or not is_stopped_by_operator(slot, run):
+        return False
+    reported = slot.reported(run)
+    return not (reported and 0 < old.replaced_after_ms < reported.silent_ms)
 
 
 def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> RunRecord:

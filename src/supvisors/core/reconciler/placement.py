@@ -8,28 +8,20 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
-from supvisors.core.records import Cause, CauseKind, RunRecord
+from supvisors.core.records import START_REQUESTS, Cause, CauseKind, RunRecord
 from supvisors.model import Distribution, StartingStrategy
 from supvisors.runs import Phase
 
 LOADING_MAX: Final = 100
 
-#: The commands for which the strategy LOCAL chooses the operator's host.
-_REQUESTS: Final = frozenset(
-    {
-        CauseKind.START_ALL,
-        CauseKind.START_APPLICATION,
-        CauseKind.RESTART_APPLICATION,
-        CauseKind.START,
-        CauseKind.RESTART,
-    }
-)
 #: The starts that replace a process after a crash or the loss of its host.
 _RECOVERIES: Final = frozenset(
     {
         CauseKind.CRASH,
         CauseKind.HOST_LOST,
+        CauseKind.HOST_SHUT_DOWN,
         CauseKind.HOST_RETURNED,
+        CauseKind.HOME_FAILED,
         CauseKind.SUPERVISORD_DIED,
         CauseKind.SELF_FENCE,
         CauseKind.FAILURE_RESTARTS_APPLICATION,
@@ -112,7 +104,7 @@ def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Ca
     """Return the only host that the strategy LOCAL allows for a start, or '' for any."""
     if slot.replica or strategy_of(cluster, application, cause) is not StartingStrategy.LOCAL:
         return ""
-    if cause.kind in _REQUESTS:
+    if cause.kind in START_REQUESTS:
         return cause.address or cause.issued_at
     if slot.run is None or _rejoins_home(cluster, application, slot.run):
         return ""

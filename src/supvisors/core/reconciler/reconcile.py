@@ -19,6 +19,7 @@ from typing import Final
 from supvisors.core.reconciler import cluster_end, homes, rounds
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
+    OWN_FAILURES,
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
     Application,
@@ -41,9 +42,9 @@ from supvisors.core.reconciler.observe import (
     with_self_fence,
 )
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
-from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
+from supvisors.core.records import APPLICATION_STARTS, Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
-from supvisors.runs import ACTIVE_PHASES, Phase
+from supvisors.runs import ACTIVE_PHASES, HealthState, Phase
 
 #: The starts that follow the start sequence of the applications.
 AUTOMATIC_STARTS: Final = frozenset(
@@ -56,10 +57,6 @@ AUTOMATIC_STARTS: Final = frozenset(
     }
 )
 _DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
-#: The failures that are due to a program, and not to the absence of a host.
-_OWN_FAILURES: Final = frozenset(
-    {Reason.START_FAILED, Reason.NOT_READY, Reason.CRASHED, Reason.RESTART_LIMIT}
-)
 
 
 def reconcile(cluster: Cluster, application: Application) -> Result:
@@ -175,7 +172,7 @@ def _end_rolling_restarts(
 
 
 def _has_failed_to_start(outcome: Outcome, run: RunRecord) -> bool:
-    has_failed = outcome.status.reason in _OWN_FAILURES and not outcome.slot.is_ready(run)
+    has_failed = outcome.status.reason in OWN_FAILURES and not outcome.slot.is_ready(run)
     return has_failed or run.was_late
 
 
@@ -234,7 +231,7 @@ def _apply_start_order(application: Application, outcomes: list[Outcome]) -> lis
     """Make programs wait while earlier programs in the start sequence are not ready."""
     result = list(outcomes)
     others = _Others(
-        stopping=next(filter(_is_stopping, outcomes), None),
+        stopping=next(filter(_is_stopping, outcomes), None) or _last_to_stop(outcomes),
         last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
     )
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
@@ -258,10 +255,20 @@ def _is_stopping(outcome: Outcome) -> bool:
     return state is State.STOPPING or (state is State.WAITING and bool(outcome.slot.live_runs))
 
 
+def _last_to_stop(outcomes: list[Outcome]) -> Outcome | None:
+    """Return a live program if all of them are on hosts that shut down.
+
+    Waiting for their end lets the application start again in order.
+    """
+    live = [outcome for outcome in outcomes if outcome.slot.live_runs]
+    is_all = all(outcome.own_status.reason is Reason.HOST_SHUT_DOWN for outcome in live)
+    return live[0] if live and is_all else None
+
+
 def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
     """Return the status of a program that must wait before it starts, or None if it can start."""
     status = outcome.status
-    is_first = status.cause.kind in rounds.APPLICATION_STARTS
+    is_first = status.cause.kind in APPLICATION_STARTS
     if status.state is not State.STARTABLE and not (
         status.state is State.UNSCHEDULABLE and is_first
     ):
@@ -422,6 +429,8 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
         and cluster.host(run.address).state is HostState.REPORTING
     ]
     strategy = cluster.conciliation_strategy
+    if strategy is None:
+        return _stop_replaced_copy(cluster, outcome, copies)
     if len(copies) < 2 or strategy is ConciliationStrategy.USER:
         return outcome
     if slot.desired.is_disabled and strategy is not ConciliationStrategy.STOP:
@@ -434,6 +443,27 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
         copies = copies[1:]
     cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
     return _request_stop(cluster, outcome, copies, cause)
+
+
+def _stop_replaced_copy(cluster: Cluster, outcome: Outcome, copies: list[RunRecord]) -> Outcome:
+    """Stop the copies that a master has replaced, or else a replacement that has failed.
+
+    A replacement that is still starting decides nothing yet.
+    """
+    slot = outcome.slot
+    run = slot.run
+    replaced = [each for each in copies if each.is_replaced]
+    if run is None or not replaced:
+        return outcome
+    cause = Cause(kind=CauseKind.HOST_RECONNECTED, address=replaced[0].address)
+    reported = slot.reported(run)
+    is_unhealthy = reported is not None and reported.health is HealthState.UNHEALTHY
+    if run in copies and (is_unhealthy or outcome.own_status.state is State.FAILED):
+        return _request_stop(cluster, outcome, [run], cause)
+    works = run in copies and run.has_started and not run.awaits_readiness
+    if works or run.phase is Phase.COMPLETED:
+        return _request_stop(cluster, outcome, replaced, cause)
+    return outcome
 
 
 def _duplicate_stop_cause(
@@ -544,6 +574,8 @@ def _start(
             generation=slot.desired.generation,
             round=application.record.round,
             cause=attempt.cause,
+            failures=attempt.failures,
+            is_retry=attempt.is_retry,
         )
         previous = slot.assignment
         earlier = (previous.run, *previous.others) if previous is not None else ()
@@ -551,15 +583,25 @@ def _start(
             slot.namespec,
             slot.replica,
             with_self_fence(slot, run, slot.rule.self_fence),
-            others=tuple(each for each in earlier if each.is_presumed),
+            others=tuple(_replaced(cluster, each) for each in earlier if each.is_presumed),
             failed_hosts=attempt.failed_hosts,
             restart_attempts=attempt.restart_attempts,
             halted_at=previous.halted_at if previous is not None else 0,
+            unhealthy_hosts=attempt.unhealthy_hosts,
         )
         slot = replace(slot, assignment=assignment, changed_s=cluster.now_s, reserved_on="")
         status = own_status(cluster, application, slot)
         result[index] = Outcome(slot, status, status)
     return planned, result
+
+
+def _replaced(cluster: Cluster, run: RunRecord) -> RunRecord:
+    """Mark a lost run as replaced, and record for how long its host has been silent."""
+    contact_s = cluster.host(run.address).contact_s
+    if run.is_replaced or contact_s is None:
+        return replace(run, is_replaced=True)
+    silent_ms = max(1, round((cluster.now_s - contact_s) * 1000))
+    return replace(run, is_replaced=True, replaced_after_ms=silent_ms)
 
 
 def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:
@@ -587,8 +629,9 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
             yield Command("stop", run)
         elif run.phase is Phase.PENDING:
             status = outcome.status
+            is_due = status.reason in (Reason.START_OVERDUE, Reason.RETRYING)
             should_start = (
-                (status.state is State.STARTING or status.reason is Reason.START_OVERDUE)
+                (status.state is State.STARTING or is_due)
                 and runs == [slot.run]
                 and not slot.desired.is_disabled
                 and not slot.unmet

@@ -13,6 +13,7 @@ from typing import Final
 from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
+    OWN_FAILURES,
     Application,
     Cluster,
     Outcome,
@@ -22,35 +23,21 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.observe import is_final, is_superseded
 from supvisors.core.reconciler.placement import place
-from supvisors.core.reconciler.status import HOST_ENDS, failure
+from supvisors.core.reconciler.status import (
+    HOST_ENDS,
+    failure,
+    host_end_cause,
+    is_stopped_by_failed_start,
+)
 from supvisors.core.records import ApplicationRecord, Cause, CauseKind, RunRecord
-from supvisors.model import RunningFailureStrategy, StartingFailureStrategy
+from supvisors.model import RunningFailureStrategy
 from supvisors.runs import Phase
 
-#: The causes that start an application from the beginning. A required program that has failed
-#: blocks such a start of the later ones.
-APPLICATION_STARTS: Final = frozenset(
-    {
-        CauseKind.RULES,
-        CauseKind.START_APPLICATION,
-        CauseKind.START_ALL,
-        CauseKind.RESTART_APPLICATION,
-        CauseKind.CLUSTER_END,
-        CauseKind.COLD_START,
-        CauseKind.FAILURE_RESTARTS_APPLICATION,
-        CauseKind.FAILURE_STOPS_APPLICATION,
-        CauseKind.START_FAILURE_STOPS_APPLICATION,
-        CauseKind.UPDATE_RESTARTS_APPLICATION,
-    }
-)
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
 
 _MEANT_TO_BE_DOWN: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
-)
-_FAILED_STARTS: Final = frozenset(
-    {Reason.CRASHED, Reason.START_FAILED, Reason.NOT_READY, Reason.RESTART_LIMIT}
 )
 _AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 
@@ -65,6 +52,7 @@ def update_halt(cluster: Cluster, application: Application, outcome: Outcome) ->
     if assignment is None:
         return slot
     run = assignment.run
+    stops = _stops_application(application, outcome, run)
     if assignment.halted_at:
         is_over = (
             assignment.halted_at < slot.desired.generation
@@ -73,10 +61,10 @@ def update_halt(cluster: Cluster, application: Application, outcome: Outcome) ->
             or (slot.is_ready(run) and failure(cluster, application, slot) is None)
         )
         halted_at = 0 if is_over else assignment.halted_at
-        if is_over and run.is_active and _stops_application(application, outcome, run):
+        if is_over and run.is_active and stops:
             halted_at = cluster.timestamp  # a new start does not replace a run that is LATE
     else:
-        halted_at = cluster.timestamp if _stops_application(application, outcome, run) else 0
+        halted_at = cluster.timestamp if stops and not cluster.predates_rules(run) else 0
     if halted_at == assignment.halted_at:
         return slot
     return replace(slot, assignment=replace(assignment, halted_at=halted_at))
@@ -94,11 +82,9 @@ def _stops_application(application: Application, outcome: Outcome, run: RunRecor
             and rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION
         )
     return (
-        status.reason in _FAILED_STARTS
+        status.reason in OWN_FAILURES
         and status.cause == run.cause
-        and run.cause.kind in APPLICATION_STARTS
-        and rule.required
-        and rule.starting_failure_strategy is StartingFailureStrategy.STOP
+        and is_stopped_by_failed_start(slot, run.cause)
     )
 
 
@@ -173,6 +159,8 @@ def _rounds(
     halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
     yield from ((c, False) for c in halts if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)
     halt = latest_halt(outcomes)
+    if halt is None and application.rule.is_colocated:
+        yield from homes.failed_homes(cluster, application, outcomes)
     for outcome, _ in current:
         is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
         if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
@@ -222,9 +210,7 @@ def _interruptions(
         is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
         is_restarted = outcome.own_status.state is State.STARTABLE and is_final(outcome.slot, run)
         if is_ended_by_host and is_restarted:
-            is_back = cluster.host(run.address).accepts_starts
-            kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST
-            yield Cause(kind=kind, subject=outcome.slot.namespec, address=run.address), False
+            yield host_end_cause(cluster, outcome.slot, run), False
 
 
 def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bool:
@@ -234,7 +220,8 @@ def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bo
     """
     host = cluster.host(run.address)
     status = outcome.own_status
-    is_repaired = status.state in IN_PROGRESS and status.cause.kind is CauseKind.CRASH
+    is_due = status.state in IN_PROGRESS or status.reason is Reason.BACK_OFF
+    is_repaired = is_due and status.cause.kind is CauseKind.CRASH
     is_available = host.accepts_starts and host.drain is None
     return is_repaired and is_available and host.incarnation == run.incarnation
 

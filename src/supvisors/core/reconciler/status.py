@@ -30,12 +30,22 @@ from supvisors.core.reconciler.placement import (
     place,
     unreported_start,
 )
-from supvisors.core.records import NO_CAUSE, Cause, CauseKind, RunRecord
-from supvisors.model import ConciliationStrategy, RunningFailureStrategy
-from supvisors.runs import Phase
+from supvisors.core.records import (
+    APPLICATION_STARTS,
+    NO_CAUSE,
+    START_REQUESTS,
+    Cause,
+    CauseKind,
+    RunRecord,
+)
+from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
+from supvisors.runs import HOST_FAILURES_MAX, Phase
 
-#: A crashed program is restarted this often: at once, and then after 1, 2, 4 and 8 s.
-RESTARTS_MAX: Final = 5
+#: The pause before each restart of a failed program. The last one is repeated without a limit.
+BACK_OFF_S: Final = (0.0, 1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
+#: If each attempt interrupts other programs too, the pause is longer after this many attempts.
+SLOW_AFTER_ATTEMPTS: Final = 20
+SLOW_BACK_OFF_S: Final = 300.0
 #: How long later programs wait for a start that its host has not confirmed.
 START_TIMEOUT_S: Final = 60.0
 #: How much longer than `stopwaitsecs` other programs wait for a stop.
@@ -45,19 +55,28 @@ UPDATE_WAIT_S: Final = 3.0
 #: The pause after a host has rejected a start, for a reason that the master has yet to receive.
 REJECTION_PAUSE_S: Final = 0.5
 
-RESTARTING_STRATEGIES: Final = (
-    RunningFailureStrategy.RESTART_PROCESS,
-    RunningFailureStrategy.RESTART_APPLICATION,
-)
-_REPAIRED: Final = (Reason.CRASHED, Reason.HOST_LOST)
+_REPAIRED: Final = (Reason.CRASHED, Reason.HOST_LOST, Reason.HOST_SHUT_DOWN)
+_BY_OPERATOR: Final = START_REQUESTS | {CauseKind.ROLLING_RESTART, CauseKind.MANUAL_START}
 #: The ends of a run that were caused by its host.
 HOST_ENDS: Final = frozenset({Phase.LOST, Phase.FENCED, Phase.SUPERVISORD_EXITED})
 
+_INTERRUPTED_BY_SHUTDOWN: Final = (State.STARTING, State.READY, State.OUTDATED, State.RELOCATING)
 _GONE: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostState.SHUT_DOWN})
 
 
 def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
-    """Return a program's status, ignoring the other programs. The first matching case decides."""
+    """Return a program's status, ignoring the other programs."""
+    status = _status_of_runs(cluster, application, slot)
+    hosts = [run.address for run in slot.live_runs]
+    is_ending = hosts and all(cluster.host(name).is_shutting_down for name in hosts)
+    if not is_ending or status.state not in _INTERRUPTED_BY_SHUTDOWN:
+        return status
+    cause = NO_CAUSE if status.state is State.READY else status.cause
+    return Status(State.RELOCATING, Reason.HOST_SHUT_DOWN, hosts[0], cause, status.deadline_s)
+
+
+def _status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> Status:
+    """Return the status that follows from a program's records. The first matching case decides."""
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
         return while_stopping(cluster, slot, stopped) if application.is_managed else stopped
@@ -148,6 +167,8 @@ def _active_status(
     if slot.is_ready(run):
         return _replacement_status(cluster, application, slot, run)
     status = _starting_status(cluster, slot, run)
+    if status.state is State.STARTING and run.is_retry:
+        return replace(status, state=State.FAILED, reason=Reason.RETRYING, subject=run.address)
     if status.reason is not Reason.NOT_READY:
         return status
     # Its start is over, so a rolling restart, a drain or a move need not wait for it.
@@ -215,7 +236,7 @@ def relocation_cause(
     if (drain := drain_of(cluster, run)) is not None:
         return drain
     host = cluster.host(run.address)
-    if host.is_abandoned and slot.rule.running_failure_strategy in RESTARTING_STRATEGIES:
+    if host.is_abandoned and slot.rule.is_restarted:
         return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
     return None
 
@@ -258,19 +279,40 @@ def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | 
     if run.round < application.record.retry_round:
         return None
     if _has_crashed(run):
+        is_left = slot.rule.running_failure_strategy is RunningFailureStrategy.CONTINUE
+        if is_left and slot.rule.keeps_running and _is_rebooted(cluster, run):
+            return None
         # While the program was disabled, `autorestart` could not continue the run.
         was_disabled = 0 < slot.desired.disable.timestamp <= run.ended_at
         is_enabled_since = was_disabled and run.ended_at < slot.desired.enable.timestamp
         return None if is_enabled_since else Reason.CRASHED
     if run.phase is Phase.STOPPED_UNTRUSTED and run.stop_requested is None:
-        is_rebooted = cluster.host(run.address).incarnation not in ("", run.incarnation)
-        return None if is_rebooted else Reason.STOPPED_UNTRUSTED
+        return None if _is_rebooted(cluster, run) else Reason.STOPPED_UNTRUSTED
     is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
     if not is_ended_by_host or not slot.is_ready(run) or slot.replica:
         return None
     if cluster.host(run.address).accepts_starts:
         return None
-    return Reason.HOST_SHUT_DOWN if run.phase is Phase.SUPERVISORD_EXITED else Reason.HOST_LOST
+    if run.phase is not Phase.SUPERVISORD_EXITED:
+        return Reason.HOST_LOST
+    is_sent_away = is_moved_away(slot, run) or drain_of(cluster, run) is not None
+    return None if is_sent_away else Reason.HOST_SHUT_DOWN
+
+
+def _is_rebooted(cluster: Cluster, run: RunRecord) -> bool:
+    return cluster.host(run.address).incarnation not in ("", run.incarnation)
+
+
+def host_end_cause(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:
+    """Return why a program starts again after its run has ended with its host."""
+    kind = CauseKind.HOST_LOST
+    if cluster.host(run.address).accepts_starts:
+        kind = CauseKind.HOST_RETURNED
+    elif run.phase is Phase.SUPERVISORD_EXITED:
+        if not slot.replica and (drain := drain_of(cluster, run)) is not None:
+            return drain
+        kind = CauseKind.HOST_SHUT_DOWN
+    return Cause(kind=kind, subject=slot.namespec, address=run.address)
 
 
 def _has_crashed(run: RunRecord) -> bool:
@@ -288,7 +330,7 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     if slot.desired.is_disabled:
         return Status(State.DISABLED, cause=slot.desired.disable)
     failed = failure(cluster, application, slot)
-    if run is not None and failed is not None and not _is_repaired(slot, failed):
+    if run is not None and failed is not None and not _is_repaired(slot, run, failed):
         return Status(State.FAILED, failed, run.address, run.cause)
     attempt = next_attempt(cluster, application, slot)
     status = _awaiting_report(cluster, unreported_start(slot))
@@ -296,9 +338,9 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
         status = _previous_run_status(cluster, slot, attempt)
     if status is not None:
         return replace(status, cause=attempt.cause)
-    strategy = slot.rule.running_failure_strategy
-    is_this_round = run is not None and run.round == application.record.round
-    if failed and is_this_round and strategy is RunningFailureStrategy.RESTART_APPLICATION:
+    # After a shutdown, a program that fits nowhere else waits for its host and disturbs no other.
+    can_restart = failed and (attempt.host is not None or failed is not Reason.HOST_SHUT_DOWN)
+    if run is not None and can_restart and _restarts_application(cluster, application, slot, run):
         return Status(State.WAITING, Reason.APPLICATION_RESTARTS, cause=attempt.cause)
     if attempt.host is not None:
         return Status(State.STARTABLE, cause=attempt.cause)
@@ -306,10 +348,34 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     return replace(_unplaced_status(cluster, slot, attempt, local), cause=attempt.cause)
 
 
-def _is_repaired(slot: Slot, failed: Reason) -> bool:
+def _restarts_application(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> bool:
+    """Return whether the failure of a run has yet to restart its application."""
+    strategy = slot.rule.running_failure_strategy
+    is_due = run.round == application.record.round and not cluster.predates_rules(run)
+    return (
+        is_due and slot.rule.is_service and strategy is RunningFailureStrategy.RESTART_APPLICATION
+    )
+
+
+def _is_repaired(slot: Slot, run: RunRecord, failed: Reason) -> bool:
     """Return whether the running failure strategy starts a failed program again."""
-    is_restarting = slot.rule.running_failure_strategy in RESTARTING_STRATEGIES
-    return is_restarting and not slot.rule.wait_exit and failed in _REPAIRED
+    return failed in _REPAIRED and (slot.rule.is_service or is_retried(slot, run.cause))
+
+
+def is_retried(slot: Slot, cause: Cause) -> bool:
+    """Return whether the master keeps trying if the start of a program for this cause fails."""
+    rule = slot.rule
+    if rule.wait_exit and (cause.kind in _BY_OPERATOR or rule.start_sequence <= 0):
+        return False
+    return rule.is_restarted and not is_stopped_by_failed_start(slot, cause)
+
+
+def is_stopped_by_failed_start(slot: Slot, cause: Cause) -> bool:
+    """Return whether the strategy STOP acts if the start of a program for this cause fails."""
+    is_stop = slot.rule.starting_failure_strategy is StartingFailureStrategy.STOP
+    return is_stop and slot.rule.required and cause.kind in APPLICATION_STARTS
 
 
 def _awaiting_report(cluster: Cluster, name: str | None) -> Status | None:
@@ -331,7 +397,7 @@ def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Stat
         return status
 
     pause_s = 0.0
-    reason = Reason.BACK_OFF
+    reason = Reason.START_REJECTED
     if is_updating and host.state is HostState.REPORTING:
         if not host.accepts_starts and not host.is_abandoned:
             return Status(State.WAITING, Reason.UPDATE_IN_PROGRESS, run.address)
@@ -339,13 +405,28 @@ def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Stat
         reason = Reason.UPDATE_IN_PROGRESS
     elif run.phase is Phase.CANCELLED and run.stop_requested is None and not run.is_presumed:
         pause_s = REJECTION_PAUSE_S
-    elif attempt.restart_attempts > slot.assignment.restart_attempts > 0:
-        if attempt.restart_attempts > RESTARTS_MAX:
-            return Status(State.FAILED, Reason.RESTART_LIMIT, run.address)
-        pause_s = 2.0 ** (attempt.restart_attempts - 2)
     if cluster.now_s < slot.changed_s + pause_s:
         return Status(State.WAITING, reason, run.address, deadline_s=slot.changed_s + pause_s)
-    return None
+    return _back_off_status(cluster, slot, run, attempt)
+
+
+def _back_off_status(
+    cluster: Cluster, slot: Slot, run: RunRecord, attempt: Attempt
+) -> Status | None:
+    """Return the status of a program that has failed repeatedly, unless its next start is due."""
+    limit = slot.rule.restart_limit
+    if attempt.is_counted and limit is not None and attempt.restart_attempts > limit:
+        return Status(State.FAILED, Reason.RESTART_LIMIT, run.address)
+    if not attempt.is_retry:
+        return None
+    if _has_crashed(run) and attempt.cause == run.cause and not is_retried(slot, run.cause):
+        return Status(State.FAILED, Reason.CRASHED, run.address)
+    due_s = slot.changed_s + attempt.pause_s
+    if cluster.now_s < due_s:
+        return Status(State.FAILED, Reason.BACK_OFF, run.address, deadline_s=due_s)
+    # Only the master's timer counts. Other hosts would show a start in progress for a moment.
+    is_shown = not cluster.may_act and attempt.host is not None and not slot.unmet
+    return Status(State.FAILED, Reason.BACK_OFF, run.address) if is_shown else None
 
 
 def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str) -> Status:
@@ -367,6 +448,8 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str)
         return Status(State.ABSENT, Reason.HOST_DRAINED, host)
     if attempt.failed_hosts:
         return Status(State.FAILED, Reason.START_FAILED, attempt.failed_hosts[-1])
+    if attempt.cause.kind is CauseKind.HOST_SHUT_DOWN:
+        return Status(State.FAILED, Reason.HOST_SHUT_DOWN, host)
     return Status(State.UNSCHEDULABLE, Reason.NO_HOST_FITS, local)
 
 
@@ -379,34 +462,105 @@ class Attempt:
 
     Attributes:
         host: where it would start, or None if no host fits.
+        failed_hosts, restart_attempts, unhealthy_hosts: the new values of `Assignment`.
+        is_counted: `restart_attempts` has risen.
         is_given_up: no other host is tried, because a rolling restart has failed.
+        pause_s: the back-off, which counts from the end of the last run.
+        is_retry: see `RunRecord`.
+        failures: how many consecutive failures on `host` precede it.
     """
 
     cause: Cause
     host: str | None
-    failed_hosts: tuple[str, ...]
-    restart_attempts: int
+    failed_hosts: tuple[str, ...] = ()
+    restart_attempts: int = 0
+    unhealthy_hosts: tuple[str, ...] = ()
+    is_counted: bool = False
     is_given_up: bool = False
+    pause_s: float = 0.0
+    is_retry: bool = False
+    failures: int = 0
 
 
 def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
-    """Return why and on which host a program that is down would start."""
+    """Return why, when and on which host a program that is down would start."""
     cause = _start_cause(cluster, application, slot)
-    failed_hosts = _failed_hosts(slot, cause)
-    attempts = 0
     assignment = slot.assignment
-    if assignment is not None:
-        run = assignment.run
-        is_requested = run.generation < slot.desired.generation
-        if not is_requested and run.phase is not Phase.STOPPED_BY_UPDATE:
-            attempts = assignment.restart_attempts + _has_crashed(run)
-    if failed_hosts and cause.at_a_time:
-        return Attempt(cause, None, failed_hosts, attempts, is_given_up=True)
-    host = place(cluster, application, slot, cause, failed_hosts)
-    if host is None and failed_hosts and cause.kind is CauseKind.CRASH:
-        # Whatever made it crash may also prevent its start for a while, so this is one more crash.
-        return Attempt(cause, place(cluster, application, slot, cause), (), attempts + 1)
-    return Attempt(cause, host, failed_hosts, attempts)
+    run = slot.run
+    if (
+        assignment is None
+        or run is None
+        or run.generation < slot.desired.generation
+        or run.phase is Phase.STOPPED_BY_UPDATE  # the new configuration may work
+    ):
+        return Attempt(cause, place(cluster, application, slot, cause))
+
+    failed_hosts = _failed_hosts(slot, cause)
+    is_given_up = bool(failed_hosts and cause.at_a_time) and not run.is_retry
+    host = None if is_given_up else place(cluster, application, slot, cause, failed_hosts)
+    is_late = not is_given_up and any(
+        obstacle(cluster, slot, name, failed_hosts) is Obstacle.LATE
+        for name in (slot.candidates if host is None and failed_hosts else ())
+    )
+    # A failed health check is not counted, because the check may be wrong. Its host paces those.
+    is_counted = slot.rule.is_restarted and _has_crashed(run) and not run.was_unhealthy
+    shortest_s = 0.0
+    if host is None and failed_hosts and not is_late and is_retried(slot, cause):
+        # Every host has failed, so the list begins again, if possible after the last one.
+        host = place(cluster, application, slot, cause, failed_hosts[-1:])
+        host = host or place(cluster, application, slot, cause)
+        failed_hosts = ()
+        is_given_up = False
+        if not _has_crashed(run):
+            is_counted = True
+            shortest_s = BACK_OFF_S[1]  # so that a waiting command sees the failure
+
+    attempts = assignment.restart_attempts + is_counted
+    # While its application restarts for another reason, the later programs wait for this one.
+    is_alone = run.round >= application.record.retry_round
+    pause_s = _back_off_s(application, slot, attempts) if is_counted and is_alone else 0.0
+    pause_s = max(pause_s, shortest_s)
+    is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
+    unhealthy_hosts = assignment.unhealthy_hosts
+    if run.was_unhealthy and must_leave_host(slot, run) and run.address not in unhealthy_hosts:
+        unhealthy_hosts += (run.address,)
+    failures = run.failures if host == run.address and _has_crashed(run) else 0
+    return Attempt(
+        cause,
+        host,
+        failed_hosts,
+        attempts,
+        unhealthy_hosts,
+        is_counted,
+        is_given_up,
+        pause_s,
+        is_retry=pause_s > 0 or is_still_failing,
+        failures=_initial_failures(failures, is_unhealthy_there=host in unhealthy_hosts),
+    )
+
+
+def _back_off_s(application: Application, slot: Slot, attempts: int) -> float:
+    rule = slot.rule
+    restarts_others = rule.running_failure_strategy is RunningFailureStrategy.RESTART_APPLICATION
+    moves_others = application.rule.is_colocated and rule.required
+    if attempts > SLOW_AFTER_ATTEMPTS and (restarts_others or moves_others):
+        return SLOW_BACK_OFF_S
+    return BACK_OFF_S[min(attempts, len(BACK_OFF_S)) - 1]
+
+
+def _initial_failures(failures: int, *, is_unhealthy_there: bool) -> int:
+    """Return `RunCommand.failures`. The maximum makes the host leave an UNHEALTHY process alone."""
+    if is_unhealthy_there:
+        return HOST_FAILURES_MAX
+    return failures if failures < HOST_FAILURES_MAX else 0
+
+
+def must_leave_host(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a run has failed in such a way that the next one should use another host."""
+    if run.phase is Phase.START_FAILED:
+        return True
+    is_exhausted = slot.rule.wait_exit or run.failures >= HOST_FAILURES_MAX
+    return slot.rule.is_restarted and _has_crashed(run) and is_exhausted
 
 
 def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Cause:
@@ -422,10 +576,13 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
     is_restarted_alone = (
         slot.rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS
     )
-    if _has_crashed(run) and run.awaits_readiness and is_restarted_alone:
+    is_unfinished = slot.rule.wait_exit or (run.awaits_readiness and is_restarted_alone)
+    if _has_crashed(run) and is_unfinished:
         return run.cause  # whatever waits for that start must go on waiting
     if _has_crashed(run):
-        return Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
+        is_new_boot = not slot.rule.is_restarted and _is_rebooted(cluster, run)
+        kind = CauseKind.HOST_RETURNED if is_new_boot else CauseKind.CRASH
+        return Cause(kind=kind, subject=slot.namespec, address=run.address)
     if run.stop_requested is not None:
         return run.stop_requested
     if run.phase is Phase.STOPPED_BY_UPDATE and slot.is_ready(run):
@@ -433,9 +590,7 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
     if run.phase is Phase.FENCED and slot.is_ready(run):
         return Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=run.address)
     if run.phase in HOST_ENDS and slot.is_ready(run):
-        is_back = cluster.host(run.address).accepts_starts
-        kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST
-        return Cause(kind=kind, subject=slot.namespec, address=run.address)
+        return host_end_cause(cluster, slot, run)
     return run.cause  # its start failed or was interrupted, and is tried again
 
 
@@ -456,14 +611,16 @@ def _requested_cause(slot: Slot) -> Cause:
 
 
 def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:
-    """Return the hosts on which a program has failed to start for the given command or event."""
+    """Return the hosts to avoid when a program starts for the given command or event."""
     assignment = slot.assignment
-    if assignment is None or assignment.run.cause != cause:
+    if assignment is None:
         return ()
     run = assignment.run
-    if run.phase is Phase.STOPPED_BY_UPDATE:
-        return ()  # the new configuration may start where the old one did not
-    if run.phase is Phase.START_FAILED:
-        return (*assignment.failed_hosts, run.address)
+    has_failed = _has_crashed(run) or run.phase is Phase.START_FAILED
+    if run.cause != cause and not (has_failed and slot.rule.is_restarted):
+        return ()
+    if must_leave_host(slot, run):
+        return (*(name for name in assignment.failed_hosts if name != run.address), run.address)
     # A program that has returned to its drained host must not try the same hosts again.
-    return assignment.failed_hosts if cause.kind is CauseKind.DRAIN or not run.has_started else ()
+    is_kept = has_failed or cause.kind is CauseKind.DRAIN or not run.has_started
+    return assignment.failed_hosts if is_kept else ()

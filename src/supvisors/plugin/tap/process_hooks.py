@@ -312,6 +312,13 @@ class ProcessHooks:
             return f"exited too quickly, with exit code {facts['code']}"
         return spawn_error_of(self.process)
 
+    def exit_error(self) -> str:
+        """Return how the process is exiting, or '' if that is unknown."""
+        facts = self.exit_facts(0) or {}
+        if facts.get("signal") is not None:
+            return f"killed by signal {facts['signal']}"
+        return f"exit code {facts['code']}" if facts.get("code") is not None else ""
+
     def exit_facts(self, mono_ns: int) -> dict[str, Any] | None:
         """Return the details of the exit or failed start in progress, or None if there is none.
 

@@ -34,6 +34,8 @@ from supvisors.shared.run_tracker import Rejection, RunTracker
 
 GROUP_POLL_S: Final = 0.02
 
+_SHUTDOWN_SIGNALS: Final = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGQUIT})
+
 _REJECTIONS: Final = {
     Rejection.STALE: (
         "{0} is not started, because a later command or run has made this command obsolete"
@@ -206,9 +208,12 @@ class RunControl:
     def detect_shutdown(self) -> None:
         """Check whether supervisord has begun a shutdown or reload, and record that.
 
-        Supervisor's own event for this comes one loop iteration later.
+        Supervisor's own event for this comes one loop iteration later. It also reaps children
+        before it handles its queued signals, and systemd sends SIGTERM to both at the same time.
         """
-        mood = self._supervisord.options.mood
+        options = self._supervisord.options
+        is_signalled = not _SHUTDOWN_SIGNALS.isdisjoint(options.signal_receiver._signals_recvd)
+        mood = SupervisorStates.SHUTDOWN if is_signalled else options.mood
         if mood < SupervisorStates.RUNNING:
             is_reload = mood == SupervisorStates.RESTARTING
             for namespec in self.tracker.leave("reload" if is_reload else "shutdown"):
@@ -426,7 +431,9 @@ class RunControl:
             case ProcessStates.STOPPING | ProcessStates.STOPPED if not is_restarting:
                 tracker.stop_locally(namespec, self._caller(), is_trusted=not is_local())
             case ProcessStates.EXITED:
-                restarts = tracker.exited(namespec, is_expected=expected, autorestarts=restarts)
+                restarts = tracker.exited(
+                    namespec, is_expected=expected, autorestarts=restarts, error=hooks.exit_error()
+                )
             case ProcessStates.FATAL:
                 tracker.gave_up(namespec, hooks.start_error())
         if state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
@@ -458,14 +465,14 @@ class RunControl:
         """
         config = hooks.process.config
         group = ProcessGroup(pid)
-        is_managed = self.tracker.instruction(hooks.namespec).is_managed
+        instruction = self.tracker.instruction(hooks.namespec)
         # `stopasgroup` implies `killasgroup`.
-        if not (is_managed and config.killasgroup and group.exists()):
+        if not (instruction.is_managed and config.killasgroup and group.exists()):
             return False
         is_stopping = bool(hooks.process.state == ProcessStates.STOPPING)
         if is_stopping:
             self._remainders.append(_Remainder(hooks.namespec, group, finish=finish))
-        elif _is_crash(status, config.exitcodes):
+        elif _is_crash(status, () if instruction.keeps_running else config.exitcodes):
             if config.stopasgroup:
                 group.send(config.stopsignal)
             kill_s = time.monotonic() + config.stopwaitsecs

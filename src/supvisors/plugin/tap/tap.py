@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from supervisor import events
-from supervisor.states import ProcessStates, SupervisorStates
+from supervisor.states import ProcessStates
 
 from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.config_hook import index_of
@@ -62,6 +62,7 @@ class Tap:
         self._supervisord: Any = None
         self._wakeups: Wakeups | None = None
         self._groups: dict[str, dict[str, ProcessHooks]] = {}
+        self._recorded_leaving: str | None = None
 
     def subscribe(self, supervisord: Any) -> None:
         """Subscribe to the events of a supervisord that is starting or reloading."""
@@ -78,6 +79,7 @@ class Tap:
     def begin(self, wakeups: Wakeups) -> None:
         """Install the hooks on all processes, after supervisord has started or reloaded."""
         self._wakeups = wakeups
+        self._recorded_leaving = None
         was = self.processes()
         self._groups = {}
         for name, group in self._supervisord.process_groups.items():
@@ -103,7 +105,17 @@ class Tap:
 
         self._supervisord.tick = tick_and_record
 
+    def _record_leaving(self) -> None:
+        """Record a new shutdown or reload, which must precede the ends of the runs that it causes.
+
+        Otherwise the master would try to start those programs on this host again.
+        """
+        if self._tracker.leaving not in (None, self._recorded_leaving):
+            self._recorded_leaving = self._tracker.leaving
+            self.ring.append("stopping", {"mode": self._tracker.leaving})
+
     def _record_reports(self) -> None:
+        self._record_leaving()
         if reports := self._changed_reports():
             for namespec in (report["namespec"] for report in reports):
                 has_checks = self._tracker.instruction(namespec).has_checks
@@ -160,6 +172,7 @@ class Tap:
     ) -> None:
         exit_facts = None if state == ProcessStates.STARTING else hooks.exit_facts(mono_ns)
         again = self._observe(hooks, state, expected)
+        self._record_leaving()
         was = hooks.record_state(state, expected, wall_ns, exit_facts, again)
         reported = hooks.reported
         report = self._tracker.take_change(hooks.namespec)
@@ -198,8 +211,7 @@ class Tap:
 
     def _on_stopping(self, event: Any) -> None:
         self._runs.detect_shutdown()
-        reload = self._supervisord.options.mood == SupervisorStates.RESTARTING
-        self.ring.append("stopping", {"mode": "reload" if reload else "shutdown"})
+        self._record_leaving()
 
     # --- processes -------------------------------------------------------------------------
 
