@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.core.reconciler.status import RESTARTS_MAX
+RESTARTS_MAX = 5
 from supvisors.model import ConciliationStrategy, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
