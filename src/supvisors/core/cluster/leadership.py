@@ -335,8 +335,8 @@ class Leadership:
             return (
                 f"no quorum: only {count} of {voter_count} hosts can be reached and "
                 f"{quorum} are needed, so there is no master, and automatic starts and failover "
-                "are suspended. Hint: bring the missing hosts back. If they are lost for good, run "
-                "'supvisors cluster recover'"
+                "are suspended. Hint: bring the missing hosts back. If they are switched off, run "
+                "'supvisors cluster recover' to continue without them"
             )
         if self.vote is None and self._directors.voters and not waited:
             return (

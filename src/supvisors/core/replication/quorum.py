@@ -16,6 +16,8 @@ from supvisors.model import Topology
 
 #: With fewer directors the default quorum is 1, because one of two could never continue alone.
 MAJORITY_DIRECTOR_COUNT: Final = 3
+#: Absent voters are not removed below this number. Otherwise one host would become indispensable.
+VOTERS_MIN: Final = 3
 #: In the place of a disk ID: the voter has not reported a disk, so any disk counts.
 ANY_DISK: Final = ""
 
@@ -160,7 +162,12 @@ class Quorum:
 
         If the number of voters is odd and only one is absent, it stays a voter. The quorum would be
         the same without it, and its vote counts as soon as it returns.
+
+        The last `VOTERS_MIN` voters stay too. A pair of directors is exempt, because both vote
+        whatever the record lists, and an absent one must not block the addition of a third.
         """
+        if len(self._disks) <= VOTERS_MIN and not self._is_pair:
+            return False
         absent_count = away.count_in(self._listed)
         if self._option is not None or self.record is None or self._listed <= away:
             return False
