@@ -41,7 +41,8 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     """Mark a host as switched off on purpose.
 
     The other hosts stop waiting for the host, and leave it out when they calculate the quorum (the
-    number of hosts needed to elect a master). The mark is removed when the host returns.
+    number of hosts needed to elect a master), as long as three voting hosts remain. The mark is
+    removed when the host returns.
 
     A host marks itself as absent when its supervisord shuts down cleanly. Use this command for a
     host that went down without doing so, and is shown as SILENT.

@@ -93,7 +93,7 @@ def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOpti
 
 @cluster.command("recover")
 def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Restore service after a majority of the voters is lost for good.
+    """Restore service after a majority of the voters is switched off or lost.
 
     The directors that this host can reach become the only voters, and continue with the newest
     assignment table that one of them has. Changes that only the lost hosts had stored are lost.
