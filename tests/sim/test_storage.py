@@ -123,6 +123,10 @@ class Cluster(StarWorld):
         for name in names:
             self.hosts[name].lose_power()
 
+    def shut_down(self, name: str) -> None:
+        self.hosts[name].stop_supervisord("shutdown", spare_agent=False)
+        self.pass_time(5.0)
+
     def write(self, *records: ApplicationRecord, at: Agent | None = None) -> Agent:
         master = at or self.master
         for record in records:
@@ -359,18 +363,60 @@ def test_cluster_continues_with_the_last_surviving_table_once_all_directors_resp
 
 
 @pytest.mark.parametrize("order", [NAMES, NAMES[::-1]], ids=["master first", "master last"])
-def test_voters_follow_orderly_shutdowns_down_to_one_host_and_back(order: tuple[str, ...]) -> None:
+def test_voters_follow_orderly_shutdowns_down_to_three_and_back(order: tuple[str, ...]) -> None:
     cluster = Cluster(5)
-    for name in order[:-1]:
-        cluster.hosts[name].stop_supervisord("shutdown", spare_agent=False)
-        cluster.pass_time(5.0)
+    for name in order[:3]:
+        cluster.shut_down(name)
         cluster.commit(ApplicationRecord(name))
-    assert cluster.master.view.voters == order[-1:]
-    cluster.start(*order[:-1])
+    assert set(cluster.master.view.voters) == set(order[2:])
+    cluster.start(*order[:3])
     cluster.wait(lambda: cluster.master.view.voters == NAMES)
     cluster.pass_time(3.0)
     cluster.cut_power(order[-1])
-    assert has(cluster.master, *map(ApplicationRecord, order[:-1]))
+    assert has(cluster.master, *map(ApplicationRecord, order[:3]))
+
+
+@pytest.mark.parametrize("count", [3, 4, 5])
+def test_cluster_restarts_without_the_host_that_was_shut_down_last(count: int) -> None:
+    cluster = Cluster(count)
+    cluster.commit(FIRST)
+    for name in NAMES[:count]:
+        cluster.shut_down(name)
+    cluster.start(*NAMES[: count - 1])
+    assert has(cluster.master, FIRST)
+
+
+def test_last_running_host_has_no_master_until_an_operator_recovers() -> None:
+    cluster = Cluster()
+    cluster.shut_down("alpha")
+    cluster.shut_down("beta")
+    assert cluster.masters() == []
+    assert "'supvisors cluster recover'" in cluster.warnings("gamma")
+    cluster.agent("gamma").handle_input(RecoverQuorum())
+    cluster.commit(FIRST)
+    assert cluster.master.view.voters == ("gamma",)
+
+
+def test_voters_that_an_older_version_reduced_to_one_grow_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster = Cluster()
+    with monkeypatch.context() as patch:
+        patch.setattr("supvisors.core.replication.quorum.VOTERS_MIN", 1)
+        for name in NAMES[:3]:
+            cluster.shut_down(name)
+    cluster.start("beta")
+    cluster.pass_time(20.0)
+    assert "'supvisors cluster recover'" in cluster.warnings("beta")
+    cluster.start("gamma")
+    cluster.wait(lambda: cluster.master.view.voters == NAMES[:3])
+    cluster.commit(FIRST)
+
+
+def test_one_host_of_two_continues_after_the_other_is_shut_down() -> None:
+    cluster = Cluster(2)
+    cluster.shut_down("alpha")
+    cluster.commit(FIRST)
 
 
 def test_cluster_shutdown_leaves_the_voters_unchanged() -> None:

@@ -14,7 +14,7 @@ from typing import Final
 
 from supvisors.core import Core
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.inputs import Input, RecoverQuorum, SetFence
+from supvisors.core.inputs import Input, SetFence
 from supvisors.core.messages import HostLost
 from supvisors.core.outputs import AppendRecord, CompleteRequest, Output, Publish
 from supvisors.model import AddressState, AddressStatus, Topology
@@ -65,8 +65,6 @@ SPREAD_S: Final = 0.5
 PROGRAM_EVENT_INTERVAL_S: Final = 0.4
 #: The time between two test records in the table.
 PROBE_S: Final = 2.0
-#: How long an operator waits for a quorum before running `cluster recover`.
-RECOVER_S: Final = 25.0
 
 
 class World:
@@ -331,16 +329,6 @@ class World:
         if is_safe and not self.is_healed:
             self.durability.write()
 
-    def _recover(self) -> None:
-        """Recover the quorum if orderly shutdowns had left the abandoned host indispensable."""
-        agents = [host.agent for host in self.hosts.values() if host.agent is not None]
-        for agent in agents:
-            voters = agent.view.voters
-            if agent.view.needs_recovery and self.plan.absent in voters and len(voters) < 3:
-                self.durability.committed.clear()
-                agent.handle_input(RecoverQuorum())
-                return
-
     def _apply_program_event(self) -> None:
         host = self._rng.choice(list(self.hosts.values()))
         if not self.is_healed and host.supervisord is not None and not host.frozen:
@@ -556,7 +544,6 @@ class World:
         self.plan = replace(self.plan, absent=host)
         self.hosts[host].abandoned = True
         self.hosts[host].lose_power()
-        self.scheduler.schedule(RECOVER_S, self._recover)
 
     def _revive(self, host: Host) -> None:
         """Start whatever is missing on a host, once any shutdown in progress has finished."""

@@ -331,7 +331,8 @@ class Leadership:
         waited = [name for name in waited if not core or name in core]
         if len(waited) > NAMES_MAX:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
-        if self.vote is None and 0 < count < quorum and not waited:
+        can_recover = count > 0 or self._directors.may_lead(self._local.name)
+        if self.vote is None and count < quorum and can_recover and not waited:
             return (
                 f"no quorum: only {count} of {voter_count} hosts can be reached and "
                 f"{quorum} are needed, so there is no master, and automatic starts and failover "
