@@ -88,8 +88,8 @@ if TYPE_CHECKING:
 
 #: The interval between heartbeats to supervisord, which does not depend on `tick_period`.
 HEARTBEAT_PERIOD_S = 1.0
-#: How long the agent waits after a stop signal to receive supervisord's last records, and to give
-#: up its place among the voters.
+#: How long the agent waits after a stop signal to receive supervisord's last records, and while
+#: the quorum needs its vote.
 LAST_RECORDS_TIMEOUT_S = 1.0
 #: The delay between a change of this host's role and the restart, so that pending responses and
 #: heartbeats are still sent.
@@ -313,8 +313,7 @@ class Agent:
         if self._trace is not None:
             self._trace.write(now, input_)
         self._set_timer(now)
-        if self._is_last_to_stop and self._core.may_exit:
-            self._loop.call_soon(self._leave)
+        self._leave_if_done()
 
     def _perform(self, output: Output) -> None:
         match output:
@@ -454,11 +453,8 @@ class Agent:
         self._loop.call_later(HEARTBEAT_PERIOD_S, self._send_heartbeat)
 
     def _on_tap_input(self, input_: ProcessListLoaded | TapRecord) -> None:
+        self._is_last_to_stop |= _is_own_stop(input_)
         self.handle(input_)
-        if self._is_stopping and _is_own_stop(input_):
-            self._is_last_to_stop = True
-            if self._core.may_exit:
-                self._leave()
 
     def serve_member(self, member: str, request: bytes, respond: ResponseCallback) -> None:
         """Handle a request from a member host, which gets the cluster state through this agent.
@@ -589,10 +585,25 @@ class Agent:
 
         Supervisord stops the agent last, so these events report the stops of all other programs.
         """
-        if not self._is_stopping:
-            self._is_stopping = True
-            last_s = LAST_RECORDS_TIMEOUT_S if self._orphan_keeper is None else 0
-            self._loop.call_later(last_s, self._leave)
+        self._is_stopping = True
+        last_s = LAST_RECORDS_TIMEOUT_S if self._orphan_keeper is None else 0
+        self._loop.call_later(last_s, self._leave_unless_programs_stop)
+        self._leave_if_done()
+
+    def _leave_if_done(self) -> None:
+        # The signal and the record of this agent's stop can arrive in either order.
+        if self._is_stopping and self._is_last_to_stop and self._core.may_exit:
+            self._loop.call_soon(self._leave)
+
+    def _leave_unless_programs_stop(self) -> None:
+        """Exit, unless supervisord is shutting down and has yet to send its own stop signal.
+
+        systemd can signal all processes of a service at once. If the agent exited then, no other
+        host would learn when the programs have stopped.
+        """
+        is_early = self._core.is_shutting_down and not self._is_last_to_stop
+        if not is_early or self._orphan_keeper is not None:
+            self._leave()
 
     def _leave(self, with_supervisord: bool = False) -> None:
         if not self._exit_status.done():

@@ -432,6 +432,11 @@ class Core:
         return self._orchestrator.backups
 
     @property
+    def is_shutting_down(self) -> bool:
+        """Whether the local supervisord is stopping its programs in order to exit."""
+        return self._tap.leaving == "shutdown"
+
+    @property
     def may_exit(self) -> bool:
         """Whether this host can finish shutting down, because the quorum no longer needs it."""
         return self._coordinator.store.may_exit
