@@ -173,13 +173,15 @@ class Coordinator:
         changed |= membership.take_changed()
         self.store.count_voters()
         self.own_name.review()
+        self.store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         has_quorum = self.has_quorum
         self.changed |= changed
         if not self.directors.is_member and self._is_accepted:
             self.roster.is_reported_removed = False  # their roster has arrived
         self.leadership.update_votes(changed & membership.voters)
         self.leadership.update_followed_epochs(changed, membership.voters, membership.usable)
-        is_new = self._find_master(membership.usable & membership.voters, has_quorum)
+        is_candidate = has_quorum and not self.store.is_departing
+        is_new = self._find_master(membership.usable & membership.voters, is_candidate)
         self._follow_master_state(is_new)
         if self.directors.is_member:
             return
@@ -193,16 +195,14 @@ class Coordinator:
         self.detector.advance(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
         if is_tick:
             self.last_reports.tick()
-        self._advance_store(is_tick=is_tick, is_shutting_down=is_shutting_down)
+        self._advance_store(is_tick=is_tick)
 
-    def _advance_store(self, *, is_tick: bool, is_shutting_down: bool) -> None:
+    def _advance_store(self, *, is_tick: bool) -> None:
         membership = self.membership
-        store = self.store
-        store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         away = self.absences.absent | membership.departing
-        if store.is_departing:
+        if self.store.is_departing:
             away |= self._local.as_set
-        store.advance(membership.present, away, is_tick=is_tick)
+        self.store.advance(membership.present, away, is_tick=is_tick)
 
     def handle_removal_notice(self, peer: Address, fact: BusInput) -> bool:
         """Record and return whether a message reports that this host was removed."""
@@ -297,7 +297,7 @@ class Coordinator:
             self.lease.force()
             self.director_changes.force()
 
-    def _find_master(self, usable: AddressSet, has_quorum: bool) -> bool:
+    def _find_master(self, usable: AddressSet, is_candidate: bool) -> bool:
         leadership = self.leadership
         assembled = self.membership.assembled
         if self.own_name.is_suspended:
@@ -309,15 +309,20 @@ class Coordinator:
             return leadership.elect(
                 usable,
                 may_elect=assembled and not self.own_name.is_unverifiable,
-                has_quorum=has_quorum,
+                has_quorum=is_candidate,
                 may_split=self.quorum.is_low,
                 reachable_count=reachable_count,
             )
-        is_fit = assembled and has_quorum and self._local.state is AddressState.RUNNING
+        is_fit = assembled and is_candidate and self._local.state is AddressState.RUNNING
         is_admitted = self.directors.includes(self._local.name) and not self.roster.has_left
         # No host follows a fenced director, so its lease would leave the cluster without a master.
         is_admitted = is_admitted and not self.membership.is_fenced_out
-        self.lease.advance(may_hold=is_fit and is_admitted, epoch=leadership.highest_epoch)
+        departing = self.membership.departing & self._addresses.others
+        self.lease.advance(
+            may_hold=is_fit and is_admitted,
+            epoch=leadership.highest_epoch,
+            departing=[peer.name for peer in self._addresses.of(departing)],
+        )
         return leadership.follow(usable, self.lease.held)
 
     def _follow_master_state(self, is_new: bool) -> None:

@@ -6,8 +6,8 @@ joining host that still votes for another candidate does not depose it.
 
 Agents that receive the same heartbeats vote the same way. An agent without a quorum is not a
 candidate and starts no epoch. A single host cannot depose a master that has followers. Such a
-master loses its role only to another master with followers, by losing its quorum, or by becoming
-unreachable.
+master loses its role only to another master with followers, by losing its quorum, by shutting down,
+or by becoming unreachable.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ class Voter:
         followed_epoch: the highest epoch of any master that it has followed.
         follows: it follows the agent that it votes for.
         counts: the number of addresses that it can reach, including itself.
-        has_quorum: it reaches enough voters to be a candidate, according to its own table.
+        has_quorum: it reaches enough voters to be a candidate, according to its own table. False
+            while its supervisord shuts down, so that it votes but cannot be master.
     """
 
     address: str

@@ -214,7 +214,7 @@ class Leadership:
         Args:
             usable: the usable directors.
             may_elect: a new epoch may be started.
-            has_quorum: this agent reaches enough voters to be master.
+            has_quorum: this agent reaches enough voters to be master, and is not shutting down.
             may_split: both sides of a partition can have a quorum.
             reachable_count: the number of hosts that this agent's heartbeats report as reachable,
                 including itself.
@@ -413,5 +413,5 @@ def _voter(peer: Address) -> Voter:
         heartbeat.followed_epoch,
         heartbeat.follows,
         peer.report.reachable_count,
-        not heartbeat.lacks_quorum,
+        not (heartbeat.lacks_quorum or heartbeat.is_departing),
     )

@@ -12,6 +12,7 @@ Times are values of `Clock.now`, in seconds.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -30,6 +31,8 @@ RENEW_S: Final = TTL_S / 4
 CONFIRM_S: Final = 0.1
 #: The time between reads by a director that does not hold the key.
 POLL_S: Final = 0.5
+#: The same while the holder shuts down, and is about to release the key.
+HANDOVER_POLL_S: Final = 0.05
 #: Each director waits this much longer than the previous one, so that they do not write at once.
 RANK_S: Final = 0.2
 #: While a large cluster starts, a response is queued behind the heartbeats of all members.
@@ -73,7 +76,8 @@ class Lease:
         self._clock = shared.clock
         self._outbox = shared.outbox
         self._own = shared.addresses.local.name, incarnation
-        self._rank_s = rank * RANK_S
+        self._rank = rank
+        self._departing: Collection[str] = ()
         self._in_flight: _Operation | None = None
         self._count = 0
         self._revision = 0
@@ -119,14 +123,16 @@ class Lease:
         """Return whether this agent's term as master, identified by `mastership`, has ended."""
         return mastership != self.held or self.has_expired
 
-    def advance(self, *, may_hold: bool, epoch: int) -> None:
+    def advance(self, *, may_hold: bool, epoch: int, departing: Collection[str] = ()) -> None:
         """Give up, read, acquire or renew the master lease, whichever is due.
 
         Args:
             may_hold: this agent is eligible to be master.
             epoch: the highest known epoch.
+            departing: the other directors that are shutting down or have shut down.
         """
         now = self._clock.now
+        self._departing = departing
         self._highest = max(self._highest, epoch)
         may_hold = may_hold and not self.excludes_us
         if self.has_expired:
@@ -189,7 +195,9 @@ class Lease:
         A deleted lease must expire first, because its holder may not have noticed the deletion.
         """
         is_free = self._highest == 0 if self.seen is None else not self.seen.holder
-        return self.seen_s + self._rank_s + (0.0 if is_free else TTL_S)
+        before = self._directors.names[: self._rank] if self._directors is not None else ()
+        rank = self._rank - sum(name in self._departing for name in before)
+        return self.seen_s + rank * RANK_S + (0.0 if is_free else TTL_S)
 
     def _next_operation_s(self, may_hold: bool) -> float:
         """Return the monotonic time at which the master lease must next be read or written."""
@@ -197,7 +205,11 @@ class Lease:
             return self._next_s
         if self._is_ours:
             return self._next_s if self._token is not None else NEVER
-        return min(self._next_s, self._free_s) if may_hold else self._next_s
+        if not may_hold:
+            return self._next_s
+        is_handover = self.seen is not None and self.seen.holder in self._departing
+        poll_s = self._known_s + HANDOVER_POLL_S if is_handover else self._next_s
+        return min(poll_s, self._free_s)
 
     def _operate(self, may_hold: bool) -> None:
         if self._is_unsure:

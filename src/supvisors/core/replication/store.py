@@ -131,13 +131,16 @@ class Store(ABC):
     def may_exit(self) -> bool:
         """Whether this agent can exit now without needlessly weakening the cluster's quorum.
 
-        A host that shuts down waits for its pending commit, and for its removal from the voters if
-        that lowers the quorum.
+        A voter that shuts down waits for its removal from the voters if that lowers the quorum. It
+        also waits if the quorum ends with it, so that the master can still move its programs.
         """
-        if not self.is_departing or self._election.master is None:
+        quorum = self._quorum
+        staying = (self._present & quorum.voters) - self._away
+        if not self.is_departing or self._local not in quorum.voters:
             return True
-        is_voter = self._local in self._quorum.voters
-        return self._batch is None and not (is_voter and self._quorum.should_shrink(self._away))
+        if not staying or not quorum.is_reached(self._present):
+            return True  # there will be no master
+        return quorum.is_reached(staying) and not quorum.should_shrink(self._away)
 
     def disk_of_promise(self, epoch: Vote | None) -> str | None:
         """Return the ID of the local storage if `epoch` is the latest master term accepted here.
