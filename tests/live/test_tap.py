@@ -228,6 +228,30 @@ def test_added_removed_and_resized_groups_are_reported(host: LiveHost, probe: Pr
     assert "many:002" not in replayed(probe.inputs.lines())
 
 
+def test_shutdown_is_reported_before_the_runs_that_it_ends(host: LiveHost, probe: Probe) -> None:
+    host.write("[program:flapping]\ncommand = true\nstartsecs = 0\nautorestart = true")
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="flapping", state=ProcessState.EXITED)
+    host.rpc().supervisor.shutdown()
+    assert host.wait_ended() == 0
+    ends = [line for line in probe.inputs.numbered() if "supervisord_exited" in str(line)]
+    assert probe.inputs.wait("SupervisordLeaving")["seq"] < ends[0]["seq"]
+
+
+def test_shutdown_during_a_reload_is_reported(host: LiveHost, probe: Probe) -> None:
+    host.write(f"{SLEEPER}    stopsignal = CONT\n    stopwaitsecs = 600")
+    host.start()
+    pid = host.wait_state("sleeper", "RUNNING")["pid"]
+    host.rpc().supervisor.restart()
+    try:
+        probe.inputs.wait("SupervisordLeaving", mode="reload")
+        os.kill(host.pid, signal.SIGTERM)
+        probe.inputs.wait("SupervisordLeaving", mode="shutdown")
+    finally:
+        os.kill(pid, signal.SIGKILL)
+    assert host.wait_ended() == 0
+
+
 def test_reload_is_reported_as_a_leave_notice_and_a_group_reset(
     host: LiveHost, probe: Probe
 ) -> None:

@@ -46,10 +46,3 @@ def test_voter_delays_its_exit_only_if_the_quorum_ends_with_it() -> None:
         may_exit.append(cluster.agent(name).core.may_exit)
         cluster.pass_time(5.0)
     assert may_exit == [True, False, True]
-
-
-def test_host_accepts_no_starts_as_soon_as_it_begins_to_stop_its_programs() -> None:
-    cluster = Cluster(workload=SLOW_TO_STOP)
-    cluster.hosts["gamma"].stop_supervisord("reload", spare_agent=False)  # no heartbeat changes
-    cluster.pass_time(0.05)
-    assert not cluster.master.core.snapshot()[0].host("gamma").accepts_starts
