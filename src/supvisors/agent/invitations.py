@@ -312,6 +312,8 @@ class InvitationService:
         options = {option: value for option, _, value in pairs}
         if settings.quorum_follows:
             del options["quorum"]
+        if settings.conciliation_strategy is None:
+            del options["conciliation_strategy"]
         if settings.topology is not Topology.MESH:
             options["cluster"] = settings.topology.value
             # The option needs an odd number. The new host learns the whole list when it connects.
