@@ -405,8 +405,8 @@ class ApplicationRule:
         start_sequence: its position in the automatic start order; 0 or less for no automatic start.
         stop_sequence: its position in the stop order; None to use `start_sequence`.
         starting_strategy: how hosts are chosen; None to use the option of the same name.
-        starting_failure_strategy, running_failure_strategy, self_fence: the defaults for its
-            processes.
+        starting_failure_strategy, running_failure_strategy, self_fence, restart_limit: the defaults
+            for its processes.
         distribution: unless it is ALL_INSTANCES, the application is *colocated*. The parser then
             copies the application's `addresses` into the rule of each of its processes.
         operational_status: a formula that defines when the application is operational, or ''.
@@ -424,6 +424,7 @@ class ApplicationRule:
     operational_status: str = ""
     addresses: Addresses = ALL_ADDRESSES
     requires: tuple[str, ...] = ()
+    restart_limit: int | None = None
 
     @property
     def stop_rank(self) -> int:

@@ -20,6 +20,7 @@ WEB: dict[str, Any] = {
     "starting_strategy": "CONFIG",
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
+    "restart_limit": -1,
     "distribution": "ALL_INSTANCES",
     "addresses": ["*"],
     "operational_status": "",
@@ -38,6 +39,7 @@ DB: dict[str, Any] = {
     "wait_exit": True,
     "expected_loading": 0,
     "extra_args": "all",
+    "restart_limit": -1,
     "self_fence": 0,
     "readiness": {},
     "liveness": {},
@@ -101,12 +103,14 @@ def test_show_prints_checks_dependencies_and_the_formula(
     monkeypatch.setenv("COLUMNS", "200")
     web = {**WEB, "distribution": "SINGLE_NODE", "operational_status": "'db'"}
     db = {**DB, "readiness": {"log": "Up", "within": 9}, "memory_limit": "2GB", "requires": [":a"]}
+    db["restart_limit"] = 0
     with serving(
         Stub(**{**STUB, "get_application_rules": web, "get_process_rules": [db]}), tmp_path
     ) as conf:
         show("web", conf=conf)
     text = " ".join(capsys.readouterr().out.split())
     assert "web distribution SINGLE_NODE, operational_status 'db' PROCESS" in text
+    assert "restart_limit 0" in text
     assert text.endswith('readiness log="Up" within=9, memory_limit 2GB, requires :a')
 
 

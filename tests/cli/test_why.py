@@ -32,6 +32,7 @@ WHY: dict[str, Any] = {
         "starting_failure_strategy": "ABORT",
         "running_failure_strategy": "RESTART_PROCESS",
         "extra_args": "all",
+        "restart_limit": -1,
         "self_fence": 30,
         "readiness": {},
         "liveness": {},

@@ -60,10 +60,11 @@ export function Sheet({ children }: { children: ComponentChildren }) {
 }
 
 /** Formats the value of a rule element. A check is an object with its attributes. */
-function elementText(value: unknown): string {
+function elementText(name: string, value: unknown): string {
+  if (name === "restart_limit" && value === -1) return "—";
   const parts =
     value instanceof Object && !Array.isArray(value)
-      ? Object.entries(value).map(([name, each]) => `${name}=${each}`)
+      ? Object.entries(value).map(([key, each]) => `${key}=${each}`)
       : [value].flat();
   return parts.join(", ") || "—";
 }
@@ -81,6 +82,8 @@ export function RuleText({ rule }: { rule: Rule | undefined }) {
     ([key]) => key !== "managed" && !key.endsWith("_name"),
   );
   return (
-    <Pairs of={Object.fromEntries(elements.map(([key, value]) => [key, elementText(value)]))} />
+    <Pairs
+      of={Object.fromEntries(elements.map(([key, value]) => [key, elementText(key, value)]))}
+    />
   );
 }

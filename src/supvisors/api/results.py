@@ -5,7 +5,7 @@ Actual responses must have exactly these keys.
 
 from __future__ import annotations
 
-from typing import Any, Literal, NotRequired, TypedDict
+from typing import Final, Any, Literal, NotRequired, TypedDict
 
 HealthLevelName = Literal["Healthy", "Progressing", "Degraded", "Down"]
 
@@ -270,17 +270,25 @@ class HistoryEntryBody(TypedDict):
     failure: bool
 
 
+#: The `restart_limit` of a rule that has none. XML-RPC has no null value.
+NO_LIMIT: Final = -1
+
+
 class _RuleBody(TypedDict):
     start_sequence: int
     stop_sequence: int
     starting_failure_strategy: str
     running_failure_strategy: str
+    restart_limit: int
     self_fence: int
     requires: list[str]
 
 
 class ApplicationRuleBody(_RuleBody):
-    """The rules of an application. The keys are the element names of the rules file."""
+    """The rules of an application. The keys are the element names of the rules file.
+
+    `restart_limit` is -1 if there is no limit.
+    """
 
     starting_strategy: str
     distribution: str
@@ -292,7 +300,7 @@ class ProcessRuleBody(_RuleBody):
     """The rules of a process. The keys are the element names of the rules file.
 
     `readiness` and `liveness` have the attributes of those elements. They and `memory_limit` are
-    empty if the process has no such check.
+    empty if the process has no such check. `restart_limit` is -1 if there is no limit.
     """
 
     addresses: list[str]

@@ -59,6 +59,8 @@ def _change(label: str, before: _Rule | None, after: _Rule) -> Iterator[str]:
 
 def _elements(rule: _Rule) -> dict[str, str]:
     elements = {field.name: _text(getattr(rule, field.name)) for field in dataclasses.fields(rule)}
+    if rule.restart_limit is None:
+        elements["restart_limit"] = "none"
     if isinstance(rule, ProcessRule):
         del elements["single"]
         elements["instances"] = "one" if rule.single else "each"

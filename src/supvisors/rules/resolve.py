@@ -17,7 +17,7 @@ from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
 
 #: The fields that a program inherits from its application unless it sets them.
-_INHERITED = ("starting_failure_strategy", "running_failure_strategy", "self_fence")
+_INHERITED = ("starting_failure_strategy", "running_failure_strategy", "restart_limit", "self_fence")
 _CHECKS = ("readiness", "liveness", "memory_limit")
 
 
@@ -67,15 +67,36 @@ def _application(
                 "Remove <instances> or <distribution>, or move the program to another application",
                 "each",
             )
+    default = _without_unused_limit(ProcessRule(**inherited, **imposed))
+    heirs = (default, *(each.rule for each in programs if "restart_limit" not in each.lines))
+    if rule.restart_limit is not None and not any(each.is_restarted for each in heirs):
+        _warn_about_limit(declaration, "the programs that inherit it", diagnostics)
+    for program in programs:
+        if "restart_limit" in program.lines and not program.rule.is_restarted:
+            _warn_about_limit(program, "this program", diagnostics)
     return ManagedApplication(
         declaration.name,
         rule,
-        ProcessRule(**inherited, **imposed),
+        default,
         programs,
         declaration.line,
         declaration.path,
         declaration.is_pattern,
         declaration.lines,
+    )
+
+
+def _without_unused_limit(rule: ProcessRule) -> ProcessRule:
+    return rule if rule.is_restarted else replace(rule, restart_limit=None)
+
+
+def _warn_about_limit(owner: Declaration | Program, subject: str, diagnostics: Diagnostics) -> None:
+    diagnostics.add_warning(
+        owner.lines["restart_limit"],
+        join(owner.path, "restart_limit"),
+        f"this element has no effect, because running_failure_strategy does not restart {subject}",
+        "Set <running_failure_strategy> to RESTART_PROCESS or RESTART_APPLICATION, or remove "
+        "<restart_limit>",
     )
 
 
@@ -113,7 +134,7 @@ def _process_rule(
     fields.pop("reference", None)
     if "instances" in fields:
         fields["single"] = fields.pop("instances") == "one"
-    rule = ProcessRule(**fields)
+    rule = _without_unused_limit(ProcessRule(**fields))
     if rule.required and rule.start_sequence <= 0:
         diagnostics.add_warning(
             program.lines.get("required", program.line),
@@ -123,7 +144,7 @@ def _process_rule(
             "Add a start_sequence above 0, or remove <required>",
             "true",
         )
-        return ProcessRule(**{**fields, "required": False})
+        return replace(rule, required=False)
     return rule
 
 

@@ -27,6 +27,7 @@ from supvisors.runs import SELF_FENCE_MAX_S
 BYTES_MAX: Final = 1024 * 1024
 SEQUENCE_MAX: Final = 9999
 PERCENT_MAX: Final = 100
+RESTART_LIMIT_MAX: Final = 1000
 #: The units of `memory_limit`, which are those of Supervisor's own sizes.
 _UNIT_BYTES: Final = {"GB": 1024**3, "MB": 1024**2}
 
@@ -161,6 +162,7 @@ def _read_formula(text: str) -> str:
 
 SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
 _PERCENT = integer(0, PERCENT_MAX, 25)
+_RESTART_LIMIT = integer(0, RESTART_LIMIT_MAX, 5)
 _SELF_FENCE = integer(0, SELF_FENCE_MAX_S, 30)
 #: The other spellings of a boolean, which classic Supvisors accepts.
 BOOLEAN_DIGITS: Final = {"1": "true", "0": "false"}
@@ -204,6 +206,7 @@ APPLICATION_ELEMENTS: Final = (
     ElementRow("starting_strategy", _STARTING),
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
+    ElementRow("restart_limit", _RESTART_LIMIT),
     ElementRow("self_fence", _SELF_FENCE),
     ElementRow("addresses", _ADDRESSES),
     ElementRow("identifiers", _ADDRESSES, "addresses"),
@@ -225,6 +228,7 @@ PROGRAM_ELEMENTS: Final = (
     ElementRow("loading", _PERCENT, "expected_loading"),
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
+    ElementRow("restart_limit", _RESTART_LIMIT),
     ElementRow("extra_args", _EXTRA_ARGS),
     ElementRow("self_fence", _SELF_FENCE),
     ElementRow("memory_limit", _SIZE),

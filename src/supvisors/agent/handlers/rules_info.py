@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
+from supvisors.api.results import NO_LIMIT
 from supvisors.model import ApplicationRule, ProcessRule, ProcessStatus
 from supvisors.rules.checks import attributes_of
 from supvisors.rules.table import size_text
@@ -47,6 +48,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
         "starting_strategy": (rule.starting_strategy or strategies.starting).name,
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
+        "restart_limit": NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
         "self_fence": rule.self_fence,
         "distribution": rule.distribution.name,
         "addresses": list(rule.addresses),
@@ -67,6 +69,7 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
         "expected_loading": rule.expected_loading,
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
+        "restart_limit": NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
         "extra_args": (rule.extra_args or strategies.extra_args).value,
         "self_fence": rule.self_fence,
         "readiness": attributes_of(rule.readiness, "readiness") if rule.readiness else {},

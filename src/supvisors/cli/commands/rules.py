@@ -10,6 +10,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.api.results import NO_LIMIT
 from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.conf.conf_option import ConfOption
@@ -35,6 +36,7 @@ _DEFAULTS: Final = {
     "expected_loading": 0,
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
+    "restart_limit": NO_LIMIT,
     "extra_args": "all",
     "self_fence": 0,
     "readiness": {},
@@ -44,6 +46,7 @@ _DEFAULTS: Final = {
 }
 #: The elements of an application that have no column, and their default values.
 _APPLICATION_DEFAULTS: Final = {
+    "restart_limit": NO_LIMIT,
     "distribution": "ALL_INSTANCES",
     "addresses": ["*"],
     "operational_status": "",

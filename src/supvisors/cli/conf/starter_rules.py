@@ -31,7 +31,8 @@ _HEAD: Final = """\
 <root>
 
   <!-- A program that refers to this model starts automatically on one host. If that host is
-       lost, or supervisord gives up restarting the program, Supvisors starts it again. -->
+       lost or shut down, or the program keeps failing there, Supvisors starts it on another
+       host. The attempts continue until the program works or you stop it. -->
   <model name="failover">
     <start_sequence>1</start_sequence>
     <running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
