@@ -24,13 +24,9 @@ from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
 from supvisors.web.hooks.cluster_watch import ClusterWatch
+from supvisors.web.hooks.damping import Damper, RecentFailures
 from supvisors.web.hooks.delivery import deliver
-from supvisors.web.hooks.notification import (
-    Notification,
-    id_of,
-    matches_hook,
-    notification_from_event,
-)
+from supvisors.web.hooks.notification import Notification, id_of, notification_from_event
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.store import HookStore
 from supvisors.web.problems import HttpError
@@ -53,10 +49,13 @@ class HookDispatcher:
         self._store = store
         self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
         self._queues: dict[str, HookQueue] = {}
+        self._failures = RecentFailures()
+        self._dampers: dict[str, Damper] = {}
         for hook, secret in hooks.valid:
             backlog = store.state.backlogs.setdefault(hook.name, HookBacklog())
             send = partial(deliver, hook, secret)
             self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log)
+            self._dampers[hook.name] = Damper(hook, backlog.repeats, self._failures)
         # Omit URLs and commands, which may contain secrets, because the `view` role can read the
         # log. Only `supvisors check` shows them.
         self._broken = {
@@ -100,7 +99,11 @@ class HookDispatcher:
         before = len(state.known), state.speaker_pid
         if isinstance(change, ClusterSummary):
             self._enqueue(self._cluster_watch.handle_summary(now_ms(), change))
+            for name, damper in self._dampers.items():
+                for notification in damper.settled(now_ms()):
+                    self._queues[name].add(notification)
         else:
+            self._failures.observe(now_ms(), change)
             self._enqueue(self._cluster_watch.handle_status(now_ms(), change))
         state.speaker_pid = os.getppid() if self._cluster_watch.was_notifier else 0
         if (len(state.known), state.speaker_pid) != before:
@@ -209,6 +212,6 @@ class HookDispatcher:
         for notification in notifications:
             if notification.subject.header != "event":
                 self._store.changed()
-            for queue in self._queues.values():
-                if matches_hook(queue.hook, notification):
-                    queue.add(notification)
+            for name, damper in self._dampers.items():
+                if selected := damper.select(now_ms(), notification):
+                    self._queues[name].add(selected)

@@ -16,6 +16,7 @@ import msgspec
 
 from supvisors.config.hooks import HookSettings
 from supvisors.system.log import Log
+from supvisors.web.hooks.damping import Repeats
 from supvisors.web.hooks.notification import Notification, summary_of
 from supvisors.web.hooks.rejection import DeliveryFailure
 
@@ -29,10 +30,12 @@ class HookBacklog(msgspec.Struct):
 
     Attributes:
         dropped: the number of notifications dropped since the last successful delivery.
+        repeats: the subjects whose repeated notifications are suppressed.
     """
 
     waiting: list[Notification] = []
     dropped: int = 0
+    repeats: dict[str, Repeats] = {}
 
 
 class HookQueue:

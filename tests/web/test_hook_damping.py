@@ -1,0 +1,138 @@
+"""A program that is retried forever causes a bounded number of hook messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+import pytest
+
+from supvisors.config.hooks import parse_hook
+from supvisors.model import Body, HealthState, HealthStatus, ProcessState, ProcessStatus
+from supvisors.web.feed.messages import subject_of
+from supvisors.web.hooks.damping import Damper, RecentFailures
+from supvisors.web.hooks.notification import Notification
+from supvisors.web.hooks.queue import HookBacklog
+from supvisors.wire import body_as_dict
+
+DAY_S = 86_400
+CRASH = ("STARTING", "RUNNING", "EXITED")
+RESTART = ("STOPPING", "STOPPED", "STARTING", "RUNNING")
+
+
+class Receiver:
+    """One hook, its clock and the messages that it has received."""
+
+    def __init__(self, **options: str) -> None:
+        options = {"command": "true", "on": "process", **options}
+        self.hook = parse_hook("supvisors_hook:chat", options, {}, lambda _: ("", None))
+        self.now_ms = 0
+        self.sent: list[Notification] = []
+        self.backlog = HookBacklog()
+        self.restart_server()
+
+    def restart_server(self) -> None:
+        self.backlog = msgspec.json.decode(msgspec.json.encode(self.backlog), type=HookBacklog)
+        self._failures = RecentFailures()
+        self._damper = Damper(self.hook, self.backlog.repeats, self._failures)
+
+    def report(self, body: Body) -> None:
+        subject = subject_of(body)
+        text = f"{subject.process} is {subject.state}"
+        notification = Notification("id", self.now_ms, subject, text, {"body": body_as_dict(body)})
+        self._failures.observe(self.now_ms, body)
+        self.sent += filter(None, [self._damper.select(self.now_ms, notification)])
+
+    def change(self, name: str, states: Iterable[str], *, expected: bool = False) -> None:
+        for state in states:
+            self.report(ProcessStatus("shop", name, ProcessState[state], expected))
+
+    def wait(self, seconds: int) -> None:
+        for _ in range(seconds // 10):
+            self.now_ms += 10_000
+            self.sent += self._damper.settled(self.now_ms)
+
+    def crash(self, times: int, pause_s: int = 30) -> None:
+        for _ in range(times):
+            self.change("web", CRASH)
+            self.wait(pause_s)
+
+
+@pytest.mark.parametrize("pause_s", [30, 300, 600])
+def test_a_day_of_crashes_sends_few_messages_that_account_for_every_change(pause_s: int) -> None:
+    receiver = Receiver()
+    receiver.crash(DAY_S // pause_s, pause_s)
+    assert len(receiver.sent) <= 22
+    assert sum("keeps failing" in each.text for each in receiver.sent) == 1
+    receiver.change("web", ["STARTING", "RUNNING"])
+    receiver.wait(900)
+    assert receiver.sent[-1].subject.state == "RUNNING"
+    assert sum(each.count for each in receiver.sent) == 3 * (DAY_S // pause_s) + 2
+    assert receiver.backlog.repeats == {}
+
+
+def test_a_recovery_after_quick_retries_is_reported_within_a_minute() -> None:
+    receiver = Receiver()
+    receiver.crash(20)
+    receiver.change("web", ["STARTING", "RUNNING"])
+    receiver.wait(60)
+    assert receiver.sent[-1].text.startswith("shop:web is RUNNING [")
+
+
+def test_a_stop_of_a_failing_program_is_reported_at_once() -> None:
+    receiver = Receiver()
+    receiver.crash(20)
+    receiver.change("web", ["STOPPED"])
+    assert receiver.sent[-1].subject.state == "STOPPED"
+    assert sum(each.count for each in receiver.sent) == 61
+
+
+def test_a_hook_for_failures_gets_a_summary_and_no_stale_failure_after_a_recovery() -> None:
+    receiver = Receiver(state="EXITED")
+    receiver.crash(20)
+    receiver.change("web", ["STARTING", "RUNNING"])
+    receiver.wait(60)
+    assert receiver.sent[-1].subject[:2] == ("summary", "RUNNING")
+    assert sum(each.count for each in receiver.sent) == 20
+
+
+def test_restarts_jobs_and_occasional_crashes_are_all_reported() -> None:
+    receiver = Receiver()
+    for _ in range(20):
+        receiver.change("db", RESTART)
+        receiver.change("init", CRASH, expected=True)
+    receiver.crash(20, pause_s=1000)
+    assert len(receiver.sent) == 20 * (4 + 3 + 3)
+
+
+def test_restarts_of_the_whole_application_are_suppressed_but_another_crash_is_not() -> None:
+    receiver = Receiver(process="shop:db")
+    for _ in range(DAY_S // 300):
+        receiver.change("db", RESTART)
+        receiver.crash(1, pause_s=300)
+    assert len(receiver.sent) <= 30
+    receiver.change("db", CRASH)
+    receiver.change("db", CRASH)
+    assert [each.subject.state for each in receiver.sent[-4:]] == ["EXITED", *CRASH]
+
+
+@pytest.mark.parametrize("health", [HealthState.UNHEALTHY, HealthState.READY])
+def test_health_restarts_and_expected_exits_of_a_checked_program_count_as_failures(
+    health: HealthState,
+) -> None:
+    receiver = Receiver(on="process, health")
+    for _ in range(100):
+        receiver.change("web", RESTART if health is HealthState.UNHEALTHY else CRASH, expected=True)
+        receiver.report(HealthStatus("shop", "web", "alpha", health))
+        receiver.wait(30)
+    assert len(receiver.sent) <= 30
+
+
+def test_a_restarted_server_reports_the_state_that_was_suppressed() -> None:
+    receiver = Receiver()
+    receiver.crash(20)
+    receiver.change("web", ["STARTING", "RUNNING"])
+    receiver.restart_server()
+    receiver.wait(10)
+    assert receiver.sent[-1].subject.state == "RUNNING"
+    assert sum(each.count for each in receiver.sent) == 62
