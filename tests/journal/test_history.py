@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 import pytest
 
 from supvisors.core.outputs import LogEntry, LogValue
 from supvisors.journal import HISTORY_ENTRIES_MAX
-from supvisors.journal.system_history import SystemHistory
+from supvisors.journal.system_history import REPEAT_GAP_MS, REPEATS_MAX, SystemHistory
 from tests.journal.harness import JournalHarness
 
 
@@ -148,3 +149,26 @@ def test_lost_processes_do_not_evict_the_other_entries(tmp_path: Path) -> None:
         assert found[0].kind == "loss"
         assert found[1][1:] == ("process", "a:10", "FATAL", "lost", True)
     harness.close()
+
+
+def test_a_plan_that_keeps_recurring_is_listed_only_a_few_times(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    history = SystemHistory(None)
+    restart = note("a plan begins", who="shop", verb="stop", why="shop:web failed")
+    for _ in range(HISTORY_ENTRIES_MAX):
+        history.add(restart)
+    assert len(entries(history)) == REPEATS_MAX
+    assert "further repeats are not listed" in entries(history)[-1][1]
+
+    history.add(note("a plan begins", who="mail", verb="stop", why=""))
+    history.add(note("desired state received", name="shop", wanted="stopped", why="", by="a"))
+    history.add(restart)
+    assert [what for _, what, _ in entries(history)[-3:]] == ["stop began", "stopped", "stop began"]
+
+    for _ in range(2 * REPEATS_MAX):
+        history.add(restart)
+    later_ns = time.time_ns() + REPEAT_GAP_MS * 1_000_000
+    monkeypatch.setattr(time, "time_ns", lambda: later_ns)
+    history.add(restart)
+    assert entries(history)[-1][1] == "stop began"

@@ -20,6 +20,10 @@ from supvisors.model import AddressState, ProcessState
 NS_PER_MS: Final = 1_000_000
 #: Maximum length of each text in an entry, in characters, because some values come from peers.
 LENGTH_MAX: Final = 2_000
+#: A step of a plan is listed this often while it recurs at intervals below `REPEAT_GAP_MS`, as it
+#: does when a program that keeps failing restarts its application.
+REPEATS_MAX: Final = 5
+REPEAT_GAP_MS: Final = 15 * 60_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +127,8 @@ class SystemHistory:
         self._journal = journal
         found = journal.history if journal is not None else ()
         self._entries = BoundedHistory(found)
+        #: How often each step of a plan has recurred, and when it last did.
+        self._repeats: dict[tuple[str, str], tuple[int, int]] = {}
 
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
@@ -150,6 +156,11 @@ class SystemHistory:
             _render(template.why, facts),
             template.is_failure or facts.get("to") in _FAILED_STATES,
         )
+        count = self._count_repeats(entry)
+        if count > REPEATS_MAX:
+            return
+        if count == REPEATS_MAX:
+            entry = entry._replace(what=f"{entry.what} again; further repeats are not listed")
         self._entries.append(entry)
         if self._journal is not None:
             self._journal.add_history(entry)
@@ -157,6 +168,20 @@ class SystemHistory:
     def since(self, t_ms: int) -> list[HistoryEntry]:
         """Return the entries since a POSIX time in ms, the oldest first."""
         return [entry for entry in self._entries if entry.t_ms >= t_ms]
+
+    def _count_repeats(self, entry: HistoryEntry) -> int:
+        """Return how often a step of a plan has recurred, or 0 for another kind of entry.
+
+        An operator's command or a host's loss resets the counts, so that its effects are listed.
+        """
+        if entry.kind in ("operator", "loss"):
+            self._repeats.clear()
+        if entry.kind != "plan":
+            return 0
+        count, last_ms = self._repeats.get((entry.who, entry.what), (0, 0))
+        count = count + 1 if entry.t_ms < last_ms + REPEAT_GAP_MS else 1
+        self._repeats[entry.who, entry.what] = count, entry.t_ms
+        return count
 
 
 def _render(template: str, facts: Mapping[str, LogValue]) -> str:

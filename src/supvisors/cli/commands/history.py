@@ -42,8 +42,9 @@ def history(
     """Show past host failures, elections and operator commands.
 
     Each line shows the time, the subject, the event and its cause, oldest first. The history covers
-    hosts, master elections, plans, conflicts and operator commands. To include the state changes of
-    programs, use 'supvisors events --since 8h'.
+    hosts, master elections, plans, conflicts and operator commands. An automatic restart that keeps
+    recurring is listed five times. To include every state change of programs, use
+    'supvisors events --since 8h'.
     """
     entries = server.call(conf, "get_history", _age_s(as_since(since)))
     found = _mentioning(names or (), entries)
