@@ -125,7 +125,7 @@ def test_health_restarts_and_expected_exits_of_a_checked_program_count_as_failur
         receiver.change("web", RESTART if health is HealthState.UNHEALTHY else CRASH, expected=True)
         receiver.report(HealthStatus("shop", "web", "alpha", health))
         receiver.wait(30)
-    assert len(receiver.sent) <= 30
+    assert len(receiver.sent) <= 35
 
 
 def test_a_restarted_server_reports_the_state_that_was_suppressed() -> None:

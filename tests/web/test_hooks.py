@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 import json
 import os
+import re
 import signal
 from typing import Any
 
@@ -67,6 +68,37 @@ def test_a_crash_sends_one_signed_message_despite_another_invalid_hook(fresh: Ho
         assert "If you meant state" in output
         assert "ann:pw" not in output
     wait_for(lambda: "hook typo is disabled" in str(fresh.alice.get("warnings").json))
+
+
+def test_repeated_failures_of_a_service_are_suppressed_and_counted(fresh: Host) -> None:
+    (fresh.supervisord.directory / "rules.xml").write_text(
+        '<root><application name="crash"><start_sequence>1</start_sequence><program name="crash">'
+        "<start_sequence>1</start_sequence>"
+        "<running_failure_strategy>RESTART_PROCESS</running_failure_strategy>"
+        "</program></application></root>"
+    )
+
+    def failures() -> int:
+        return fresh.supervisord.log().count("gave up: crash")
+
+    with receiving() as server:
+        fresh.write(
+            PROGRAMS + hook("chat", server.url, "process = crash:crash", "state = FATAL, RUNNING"),
+            "rules_file = %(here)s/rules.xml",
+        )
+        fresh.start()
+        for _ in range(10):  # each command waits for a failure, which is faster than the retries
+            fresh.alice.post("processes/crash/start")
+        wait_for(lambda: any("keeps failing" in each["text"] for each in server.bodies("/chat")))
+        sent = len(server.bodies("/chat"))
+        before = failures()
+        wait_for(lambda: failures() >= before + 2, "the cluster retries by itself")
+        fresh.alice.post("processes/crash/stop")
+        saved = fresh.supervisord.directory / "state" / "hooks.json"
+        wait_for(lambda: re.search('"suppressed":[1-9]', saved.read_text()))
+        assert len(server.bodies("/chat")) == sent
+        fresh.kill()  # a restarted server sends the count without waiting for a minute
+        assert "were suppressed" in server.wait("/chat", sent + 1)[-1]["text"]
 
 
 def test_failing_receivers_are_retried_without_delaying_other_hooks(fresh: Host) -> None:
