@@ -18,7 +18,8 @@ words = st.sampled_from(
 tags = st.sampled_from(
     "root application program model alias addresses instances required start_sequence "
     "stop_sequence wait_exit expected_loading loading starting_strategy reference "
-    "restart_limit starting_failure_strategy running_failure_strategy colour identifiers programs pattern "
+    "starting_failure_strategy running_failure_strategy colour identifiers programs pattern "
+    "restart_limit "
     "distributed distribution requires memory_limit operational_status readiness liveness".split()
 )
 attributes = st.dictionaries(

@@ -17,7 +17,12 @@ from supvisors.rules.diagnostics import Diagnostics, join, name_hint
 from supvisors.rules.reader import Declaration, Declarations
 
 #: The fields that a program inherits from its application unless it sets them.
-_INHERITED = ("starting_failure_strategy", "running_failure_strategy", "restart_limit", "self_fence")
+_INHERITED = (
+    "starting_failure_strategy",
+    "running_failure_strategy",
+    "restart_limit",
+    "self_fence",
+)
 _CHECKS = ("readiness", "liveness", "memory_limit")
 
 
