@@ -54,13 +54,14 @@ STRATEGIES: dict[str, Any] = {
     "auto_fence": False,
     "starting_strategy": "LESS_LOADED",
     "conciliation_strategy": "USER",
+    "conciliation_strategy_is_set": False,
     "starting_strategies": [],
     "conciliation_strategies": [],
 }
 OF_OPTIONS = [
     "OPTION VALUE",
     "starting_strategy LESS_LOADED",
-    "conciliation_strategy USER",
+    "conciliation_strategy not set",
     "auto_fence false",
 ]
 

@@ -5,7 +5,7 @@ Actual responses must have exactly these keys.
 
 from __future__ import annotations
 
-from typing import Final, Any, Literal, NotRequired, TypedDict
+from typing import Any, Final, Literal, NotRequired, TypedDict
 
 HealthLevelName = Literal["Healthy", "Progressing", "Degraded", "Down"]
 
@@ -59,6 +59,7 @@ class StrategiesBody(TypedDict):
     auto_fence: bool
     starting_strategy: str
     conciliation_strategy: str
+    conciliation_strategy_is_set: bool
     starting_strategies: list[str]
     conciliation_strategies: list[str]
 

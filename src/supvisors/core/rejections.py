@@ -11,7 +11,7 @@ NO_CONFLICT: Final = (
     "there is no conflict to resolve: no process runs on more hosts than its rule allows"
 )
 USER_STRATEGY: Final = (
-    "the USER strategy does not resolve conflicts. Hint: choose one of "
+    "a strategy is needed, and the USER strategy does not resolve conflicts. Hint: choose one of "
 ) + ", ".join(each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER)
 
 

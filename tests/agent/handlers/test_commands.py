@@ -79,6 +79,7 @@ def body(*statuses: object) -> list[object]:
                 "auto_fence": False,
                 "starting_strategy": "CONFIG",
                 "conciliation_strategy": "USER",
+                "conciliation_strategy_is_set": True,
                 "starting_strategies": [
                     "CONFIG",
                     "LESS_LOADED",

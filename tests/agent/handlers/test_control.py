@@ -506,7 +506,8 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             "conciliate",
             [""],
             "BAD_ARGUMENTS",
-            "the USER strategy does not resolve conflicts. Hint: choose one of SENICIDE, "
+            "a strategy is needed, and the USER strategy does not resolve conflicts. "
+            "Hint: choose one of SENICIDE, "
             "INFANTICIDE, STOP, RESTART, RUNNING_FAILURE",
         ),
         (

@@ -59,6 +59,7 @@ def strategies(context: CommandContext) -> object:
         "auto_fence": context.strategies.auto_fence,
         "starting_strategy": context.strategies.starting.name,
         "conciliation_strategy": conciliation.name,
+        "conciliation_strategy_is_set": context.strategies.conciliation is not None,
         "starting_strategies": [each.name for each in StartingStrategy],
         "conciliation_strategies": [each.name for each in ConciliationStrategy],
     }

@@ -164,12 +164,13 @@ def show_rules(console: Console, found: Body) -> None:
 
 def show_strategies(console: Console, found: Body) -> None:
     """Print the values of `starting_strategy`, `conciliation_strategy` and `auto_fence`."""
+    is_set = found["conciliation_strategy_is_set"]
     print_table(
         console,
         ("OPTION", "VALUE"),
         (
             ("starting_strategy", found["starting_strategy"]),
-            ("conciliation_strategy", found["conciliation_strategy"]),
+            ("conciliation_strategy", found["conciliation_strategy"] if is_set else "not set"),
             ("auto_fence", str(found["auto_fence"]).lower()),
         ),
     )
