@@ -65,8 +65,8 @@ setup-java:
 	@sh $(SETUP) java && { test -d clients/java/target || { \
 	  echo "setup: building the Java client"; $(MVN) verify -DskipTests >/dev/null 2>&1; }; } || true
 
-test: setup  ## run all parts except test-extended; ARGS="-k reload" selects tests from all parts
-	@$(TEST) $(or $(ARGS),--omit extended)
+test: setup  ## run all parts of the test suite; ARGS="-k reload" selects tests
+	@$(TEST) $(ARGS)
 
 test-python: setup-python  ## run most tests that need only Python, including those with real supervisords
 	@$(TEST) --part python $(ARGS)

@@ -129,10 +129,9 @@ def main() -> int:
         allow_abbrev=False,
     )
     parser.add_argument("--part", action="append", choices=PARTS, help="default: all parts")
-    parser.add_argument("--omit", action="append", choices=PARTS, default=[], help="skip a part")
     parser.add_argument("--logs", type=Path, default=ROOT / "build" / "test-logs", metavar="DIR")
     options, arguments = parser.parse_known_args()
-    parts = [part for part in options.part or PARTS if part not in options.omit]
+    parts = options.part or PARTS
     logs = options.logs.resolve()
     logs.mkdir(parents=True, exist_ok=True)
 
@@ -149,7 +148,7 @@ def main() -> int:
         own_selected, own_finished = results.read(session.results)
         selected |= own_selected
         finished += own_finished
-    print(f"\n{summarize(parts, options.omit, selected, finished)}\n")
+    print(f"\n{summarize(parts, selected, finished)}\n")
     if has_passed and not selected:
         print("FAILED: the arguments select no test.")
         return 1

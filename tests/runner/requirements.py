@@ -27,8 +27,8 @@ AXE = ROOT / "page/node_modules/axe-core/axe.min.js"
 
 PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools", "extended")
 
-#: The longest scenarios. They need only Python too, but form the part "extended", which
-#: `make test` omits so that it stays within 18 minutes on 2 cores.
+#: The longest scenarios. They need only Python too, but form the part "extended", so that
+#: `make test-python` gives a result sooner.
 EXTENDED_FILES = frozenset(
     ROOT / "tests" / name
     for name in (

@@ -52,21 +52,17 @@ def _missing(selected: Mapping[str, str], results: list[Result]) -> list[str]:
     return lines
 
 
-def summarize(
-    parts: Sequence[str], omitted: Sequence[str], selected: Mapping[str, str], results: list[Result]
-) -> str:
+def summarize(parts: Sequence[str], selected: Mapping[str, str], results: list[Result]) -> str:
     """Return a table with one row per part, followed by the tests that failed or did not run.
 
     Args:
-        omitted: the parts that were left out with `--omit`.
         selected: the part of each selected test, by test ID.
     """
     long = Counter(result.reasons[0] for result in results if result.outcome == "long")
     sections = {
         "Missing on this machine, and how to enable the tests:": _missing(selected, results),
         "Left out on purpose, because they take long:": [
-            *(f"  the part {part}: make test-{part}" for part in omitted),
-            *(f"  {_tests(count)}: make {target}" for target, count in sorted(long.items())),
+            f"  {_tests(count)}: make {target}" for target, count in sorted(long.items())
         ],
         "Failed:": [
             f"  {each.test}" for each in results if each.outcome == "failed" and not each.reasons

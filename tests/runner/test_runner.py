@@ -108,13 +108,6 @@ def test_one_part_does_not_need_the_tools_of_other_parts_in_ci(tmp_path: Path) -
 
 
 @pytest.mark.slow
-def test_omitted_part_does_not_run_and_is_named_in_the_summary(tmp_path: Path) -> None:
-    done = run(tmp_path, SAMPLE, "--omit=tools", CI="true")
-    assert done.status == 0, done.output
-    assert "the part tools: make test-tools" in done.output
-
-
-@pytest.mark.slow
 def test_failures_and_worker_crashes_are_reported_in_full(tmp_path: Path) -> None:
     source = (
         "import os\n"
