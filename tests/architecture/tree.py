@@ -34,7 +34,7 @@ def written_files() -> Iterator[Path]:
         yield from (
             Path(folder, name)
             for name in sorted(names)
-            if name not in MADE and not name.endswith((".png", ".gif", ".webp"))
+            if name not in MADE and not name.endswith((".png", ".gif", ".webp", ".bin", ".db"))
         )
 
 
