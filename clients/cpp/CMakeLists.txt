@@ -4,7 +4,8 @@
 #   cmake --install build/cpp --prefix /usr/local
 
 cmake_minimum_required(VERSION 3.16)
-project(supvisors VERSION 1.0.0 LANGUAGES CXX)
+# CMake accepts only numbers, so this version lacks a suffix such as ".dev0".
+project(supvisors VERSION 2.0.0 LANGUAGES CXX)
 
 option(SUPVISORS_EXAMPLES "Build the examples" ON)
 option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)

@@ -13,9 +13,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from supvisors import __version__
+
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "build"
 SOURCE = ROOT / "clients" / "cpp"
+#: CMake accepts no suffix such as ".dev0".
+CMAKE_VERSION = ".".join(__version__.split(".")[:3])
 
 
 @contextmanager

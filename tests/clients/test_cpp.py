@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from supvisors import __version__, wire
+from supvisors import wire
 from tests.client.harness import BODIES, Publisher
 from tests.client.program import Program, running
-from tests.clients.builds import SOURCE, build_release, build_sanitized, run
+from tests.clients.builds import CMAKE_VERSION, SOURCE, build_release, build_sanitized, run
 from tests.wire.vectors import CASES, VALID
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
@@ -60,7 +60,7 @@ def test_cpp_version_matches_the_package() -> None:
         r"project\(supvisors VERSION (\S+)", (SOURCE / "CMakeLists.txt").read_text()
     )
     assert written
-    assert written[1] == __version__
+    assert written[1] == CMAKE_VERSION
 
 
 @pytest.mark.parametrize("kind", ["plain", "sanitized"])
@@ -120,7 +120,7 @@ def test_cmake_finds_the_installed_package(plain: Path, tmp_path: Path) -> None:
     run("cmake", "--install", plain, "--prefix", prefix)
     (tmp_path / "CMakeLists.txt").write_text(
         "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
-        f"find_package(supvisors {__version__} REQUIRED)\n"
+        f"find_package(supvisors {CMAKE_VERSION} REQUIRED)\n"
         f"add_executable(watch {SOURCE}/examples/print_events.cpp)\n"
         "target_link_libraries(watch PRIVATE supvisors::event)\n"
     )

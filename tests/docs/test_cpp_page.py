@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors import __version__
 from tests.client.program import running
+from tests.clients.builds import CMAKE_VERSION
 from tests.live.harness import LiveHost, serving
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp"), pytest.mark.long("live-long")]
@@ -67,7 +67,7 @@ def built(source: str, prefix: Path, folder: Path) -> Path:
     (lists,) = blocks("cmake")
     preamble = (
         "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
-        f"find_package(supvisors {__version__} REQUIRED)\n"
+        f"find_package(supvisors {CMAKE_VERSION} REQUIRED)\n"
     )
     (folder / "CMakeLists.txt").write_text(preamble + lists)
     (folder / "watch.cpp").write_text(source)

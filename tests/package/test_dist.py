@@ -13,7 +13,7 @@ import pytest
 
 from supvisors import __version__
 from tests.package.debian_root import ROOT
-from tests.package.hosts import built_package
+from tests.package.hosts import DEBIAN_VERSION, built_package
 
 pytestmark = [pytest.mark.long("test-package"), pytest.mark.slow, pytest.mark.timeout(1800)]
 
@@ -56,7 +56,7 @@ def build(repository: Path, checkout: Path, *, umask: int, time_zone: str) -> Pa
 
 
 def test_release_has_all_files_and_their_checksums() -> None:
-    assert built_package().name.startswith(f"supvisors-ng_{__version__}_")
+    assert built_package().name.startswith(f"supvisors-ng_{DEBIAN_VERSION}_")
     jars = ("", "-plain", "-sources", "-javadoc")
     assert checksums(ROOT / "dist").keys() == {
         built_package().name,
