@@ -1,18 +1,19 @@
 #!/bin/sh
 # Boots a host: boot.sh ROOT DIRECTORY NAME HOSTS. It runs as PID 1 of new namespaces.
 #
-# ROOT stays unchanged, because the host writes to an overlay in memory. All mounts are private,
+# ROOT stays unchanged, because the host writes to an overlay in DIRECTORY. All mounts are private,
 # so they disappear with the host. The kernel's settings are read-only for it.
 set -eu
 
-mount -t tmpfs tmpfs "$2"
 cd "$2"
-mkdir upper work root
+mkdir -p upper work root
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 cd root
 
 mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
+cat proc/sys/kernel/random/uuid >../boot_id
+mount --bind -o ro ../boot_id proc/sys/kernel/random/boot_id
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs dev

@@ -8,6 +8,7 @@ import platform
 import shlex
 import shutil
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -39,9 +40,9 @@ def _apt_proxies() -> list[str]:
     return [f"--aptopt={line}" for line in options if "proxy" in line.split()[0].lower()]
 
 
-def _create(release: str, directory: Path) -> None:
+def _create(release: str, packages: str, directory: Path) -> None:
     command = [
-        *("mmdebstrap", "--quiet", "--variant=minbase", f"--include={PACKAGES}"),
+        *("mmdebstrap", "--quiet", "--variant=minbase", f"--include={packages}"),
         *("--dpkgopt=force-unsafe-io", f"--customize-hook=sh {shlex.quote(str(CUSTOMIZE))} $1"),
         *(*_apt_proxies(), release, str(directory), *_apt_sources(release)),
     ]
@@ -50,18 +51,23 @@ def _create(release: str, directory: Path) -> None:
     subprocess.run(["chroot", directory, "apt-get", "update", "--quiet=2"], check=True)
 
 
-def debian_root() -> Path:
-    """Return the root. It is created on first use, and again when its recipe changes."""
+def debian_root(name: str = "root", extra_packages: Sequence[str] = ()) -> Path:
+    """Return the root. It is created on first use, and again when its recipe changes.
+
+    Args:
+        name: the directory in the cache. A root with extra packages needs a name of its own.
+    """
     release = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    recipe = hashlib.sha256(f"{release} {PACKAGES} {CUSTOMIZE.read_text()}".encode()).hexdigest()
-    directory = CACHE / "root"
-    stamp = CACHE / "recipe"
+    packages = ",".join([PACKAGES, *extra_packages])
+    recipe = hashlib.sha256(f"{release} {packages} {CUSTOMIZE.read_text()}".encode()).hexdigest()
+    directory = CACHE / name
+    stamp = CACHE / f"{name}.recipe"
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not stamp.exists() or stamp.read_text() != recipe:
             stamp.unlink(missing_ok=True)
             shutil.rmtree(directory, ignore_errors=True)
-            _create(release, directory)
+            _create(release, packages, directory)
             stamp.write_text(recipe)
     return directory

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import ssl
 import subprocess
 import time
@@ -19,6 +20,8 @@ from tests.package.debian_root import ROOT, debian_root
 
 BOOT = Path(__file__).with_name("boot.sh")
 COMMAND_TIMEOUT_S = 600
+#: A version with a tilde sorts before the release.
+DEBIAN_VERSION = re.sub(r"\.?(a|b|rc|dev)", r"~\1", __version__)
 NEXT_VERSION = "99.0.0"
 #: The marks of every test that uses these hosts. The first one also waits for the Debian root.
 MARKS = [
@@ -41,7 +44,9 @@ def next_package(directory: Path) -> Path:
     tree = directory / "tree"
     package = directory / "next.deb"
     subprocess.run(["dpkg-deb", "--raw-extract", built_package(), tree], check=True)
-    for file in tree / "DEBIAN/control", *tree.glob("usr/lib/supvisors/**/supvisors/__init__.py"):
+    control = tree / "DEBIAN/control"
+    control.write_text(control.read_text().replace(DEBIAN_VERSION, NEXT_VERSION))
+    for file in tree.glob("usr/lib/supvisors/**/supvisors/__init__.py"):
         file.write_text(file.read_text().replace(__version__, NEXT_VERSION))
     subprocess.run(["dpkg-deb", "-Znone", "--build", tree, package], check=True)
     return package
@@ -55,36 +60,68 @@ def _own_cgroup() -> Path:
 
 
 class Host:
-    """One host. Its files are in memory, and disappear when it is killed."""
+    """One host. Its files are in memory; they survive a reboot, and disappear when it is closed.
 
-    def __init__(self, name: str, net: Net, directory: Path) -> None:
+    Attributes:
+        net: the network that connects the hosts.
+        cgroup: the control group that contains all processes of the host.
+        written_files: a directory with the files that the host has written, even while it is off.
+    """
+
+    def __init__(self, name: str, net: Net, directory: Path, root: Path) -> None:
         self.name = name
-        self._net = net
-        self._cgroup = _own_cgroup() / net.space(name)
+        self.net = net
+        self.cgroup = _own_cgroup() / net.space(name)
         self._init_pid = 0
         known = "\n".join(["127.0.0.1 localhost", *(f"{net.ip(n)} {n}" for n in net.names)])
-        root = debian_root()
+        self._boot_command = ("sh", BOOT, root, directory, name, known)
         directory.mkdir(parents=True)
-        self._cgroup.mkdir()
+        # The mount namespace of this process holds the files, until its standard input is closed.
+        mount = 'mount -t tmpfs tmpfs "$0" && echo mounted && exec cat'
+        self._disk = subprocess.Popen(
+            ["unshare", "--mount", "sh", "-c", mount, directory],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        )
+        assert self._disk.stdout is not None
+        assert self._disk.stdout.readline(), f"cannot mount a tmpfs on {directory}"
+        self.written_files = Path(f"/proc/{self._disk.pid}/root{directory}/upper")
+        self.power_on()
+
+    def power_on(self) -> None:
+        """Connect the host and begin to boot it."""
+        self.net.cut = {pair for pair in self.net.cut if pair[0] != self.name}
+        self.cgroup.mkdir()
         self._process = subprocess.Popen(
             [
-                *("sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', self._cgroup),
-                *("nsenter", f"--net=/var/run/netns/{net.space(name)}"),
+                *("sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', self.cgroup),
+                *("nsenter", f"--net=/var/run/netns/{self.net.space(self.name)}"),
+                f"--mount=/proc/{self._disk.pid}/ns/mnt",
                 *("setpriv", "--pdeathsig=KILL"),
                 *("unshare", "--mount", "--uts", "--ipc", "--cgroup", "--pid", "--kill-child"),
-                *("sh", BOOT, root, directory, name, known),
+                *self._boot_command,
             ],
             stdin=subprocess.DEVNULL,
             start_new_session=True,
         )
 
+    @property
+    def is_on(self) -> bool:
+        """Whether systemd runs. After `reboot` the host is off too, until `power_on` is called."""
+        return self._process.poll() is None
+
+    def path(self, path: str) -> Path:
+        """Return the path under which this machine reaches a file of the running host."""
+        return Path(f"/proc/{self._init_pid}/root{path}")
+
     def wait_until_booted(self) -> None:
         """Wait until systemd has started all services."""
 
         def init_pid() -> int:
-            assert self._process.poll() is None, f"{self.name} did not boot"
+            assert self.is_on, f"{self.name} did not boot"
             with suppress(FileNotFoundError, IndexError):
-                return int((self._cgroup / "init.scope/cgroup.procs").read_text().split()[0])
+                return int((self.cgroup / "init.scope/cgroup.procs").read_text().split()[0])
             return 0
 
         self._init_pid = wait_for(init_pid, f"systemd on {self.name}")
@@ -158,29 +195,40 @@ class Host:
 
     def power_off(self) -> None:
         """Disconnect the host and kill all its processes, so that no peer gets a last packet."""
-        self._net.cut |= {(self.name, other) for other in self._net.names}
+        self.net.cut |= {(self.name, other) for other in self.net.names}
         self._process.kill()  # this kills systemd, and the kernel then kills its namespace
         self._process.wait()
-        events = self._cgroup / "cgroup.events"
-        wait_for(lambda: "populated 0" in events.read_text(), f"the end of {self.name}")
+        self._init_pid = 0
+        if self.cgroup.exists():
+            events = self.cgroup / "cgroup.events"
+            wait_for(lambda: "populated 0" in events.read_text(), f"the end of {self.name}")
+            for folder, _, _ in os.walk(self.cgroup, topdown=False):
+                os.rmdir(folder)
 
     def close(self) -> None:
-        """Kill the host and remove its control groups."""
+        """Kill the host and discard its files."""
         self.power_off()
-        for folder, _, _ in os.walk(self._cgroup, topdown=False):
-            os.rmdir(folder)
+        self._disk.communicate()
 
 
 @contextmanager
-def debian_hosts(directory: Path, names: Sequence[str]) -> Iterator[Mapping[str, Host]]:
-    """Boot hosts that can resolve each other's names and log in to each other with ssh."""
-    net = Net(names)
+def debian_hosts(
+    directory: Path, names: Sequence[str], *, root: Path | None = None, guests: Sequence[str] = ()
+) -> Iterator[Mapping[str, Host]]:
+    """Boot hosts that can resolve each other's names and log in to each other with ssh.
+
+    Args:
+        root: a result of `debian_root`, by default the one without extra packages.
+        guests: further namespaces on the same network, for example for a client.
+    """
+    root = root or debian_root()
+    net = Net((*names, *guests))
     with ExitStack() as stack:
         stack.callback(net.close)
         net.open()
         hosts = {}
         for name in names:
-            hosts[name] = Host(name, net, directory / name)
+            hosts[name] = Host(name, net, directory / name, root)
             stack.callback(hosts[name].close)
         for host in hosts.values():
             host.wait_until_booted()
