@@ -23,7 +23,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package fuzz-java fuzz-cpp clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package drill fuzz-java fuzz-cpp clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -99,6 +99,12 @@ test-supervisor-4.2: $(VENV_4_2)/.ready setup-net  ## run the tests with real su
 
 test-package: $(DEV) setup-net setup-package dist  ## test the release files and the tutorial on private Debian hosts (needs root)
 	SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP tests/package $(ARGS)
+
+# The package is built again only if it is missing or older than its sources.
+drill: $(DEV) setup-net setup-package  ## measure the outages of a real service on three failing hosts (needs root): ARGS="pause crash"
+	@newer=$$(find src packaging requirements.lock -type f ! -name '*.pyc' \
+	  -newer dist/supvisors-ng_*.deb 2>&1); test -z "$$newer" || $(MAKE) --no-print-directory deb
+	@$(BIN)/python -m tests.drill $(ARGS)
 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)

@@ -1,0 +1,72 @@
+"""Applies faults to three hosts, and reports their effect on a client: `make drill`."""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import sys
+import time
+
+from tests.drill.cluster import Cluster, running_cluster
+from tests.drill.events import EVENTS
+from tests.package.debian_root import ROOT
+from tests.runner.requirements import REQUIREMENTS, is_available
+
+LOGS = ROOT / "build" / "drill"
+ROW = "{:<23} {:<16} {:<7} {:>8} {:>8}  {}"
+
+
+def run_event(cluster: Cluster, name: str) -> bool:
+    """Apply one event, print its row of the table, and return whether it has passed."""
+    event = EVENTS[name]
+    begin_s = time.monotonic()
+    target = ""
+    errors = []
+    try:
+        cluster.wait_until_settled()
+        event.prepare(cluster)
+        host = cluster.service_host()
+        target = f"{host.name}, {'master' if cluster.master() == host.name else 'follower'}"
+        begin_s = time.monotonic()
+        event.apply(cluster, host)
+        cluster.wait_until_settled()
+    except AssertionError as error:
+        errors.append(str(error) if target else f"before the event: {error}")
+    seen = cluster.observer.since(begin_s)
+    failures = (seen.failures() if target else []) or errors
+    hosts = "+".join(sorted({copy.host for copy in seen.copies[-1][1]})) or "-"
+    times = (f"{seen.outage_s():.1f} s", f"{seen.overlap_s():.1f} s")
+    result = f"FAILED: {'; '.join(failures)}" if failures else "passed"
+    print(ROW.format(name, target, hosts, *times, result), flush=True)
+    cluster.save_logs(LOGS / name)
+    return not failures
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.drill", description=__doc__)
+    parser.add_argument("events", nargs="*", metavar="EVENT", help=f"default: {' '.join(EVENTS)}")
+    pending = parser.parse_args().events or list(EVENTS)
+    if unknown := [name for name in pending if name not in EVENTS]:
+        parser.error(f"unknown event {unknown[0]}. Hint: choose from {', '.join(EVENTS)}")
+    for name in "netns", "mmdebstrap":
+        if not is_available(name):
+            parser.error(f"the drill needs {name}. Hint: {REQUIREMENTS[name].fix}")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # remove the hosts, as for Ctrl-C
+
+    begin_s = time.monotonic()
+    failed = []
+    print(ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "OVERLAP", "RESULT"), flush=True)
+    while pending:
+        with running_cluster() as cluster:
+            while pending:
+                name = pending.pop(0)
+                if not run_event(cluster, name):
+                    failed.append(name)
+                    break  # new hosts keep this failure from affecting the next event
+    result = f"FAILED: {' '.join(failed)}" if failed else "PASSED"
+    print(f"\n{result} ({(time.monotonic() - begin_s) / 60:.1f} minutes). Logs are in {LOGS}.")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,78 @@
+"""Computes the outage, the overlap and the failures of one event from recorded observations."""
+
+from __future__ import annotations
+
+import itertools
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+#: The service is available if it has responded for this long, with no gap above GAP_S_MAX.
+STEADY_S = 3.0
+GAP_S_MAX = 1.5
+#: During a longer outage, the health must not be Healthy throughout.
+HEALTHY_OUTAGE_S_MAX = 10.0
+
+
+class Copy(NamedTuple):
+    """One copy of a program: a process that supervisord spawned, together with its children."""
+
+    program: str
+    host: str
+    process_group: int
+
+
+def duplicated(copies: Iterable[Copy]) -> list[str]:
+    """Return the programs that have more than one copy."""
+    counts = Counter(copy.program for copy in copies)
+    return sorted(program for program, count in counts.items() if count > 1)
+
+
+@dataclass(frozen=True)
+class Observations:
+    """The observations of one period, in the order of their monotonic times.
+
+    Attributes:
+        responses_s: the times at which the client received a correct response.
+        copies: samples of the process tables of all hosts.
+        health: samples of the service's health status, from every host that responded.
+    """
+
+    begin_s: float
+    end_s: float
+    responses_s: Sequence[float]
+    copies: Sequence[tuple[float, frozenset[Copy]]]
+    health: Sequence[tuple[float, str]]
+
+    def _gaps(self, since_s: float) -> list[tuple[float, float]]:
+        responses_s = (time_s for time_s in self.responses_s if time_s > since_s)
+        return list(itertools.pairwise([since_s, *responses_s, self.end_s]))
+
+    def outage_s(self) -> float:
+        """Return the longest time without a response."""
+        return max(end_s - begin_s for begin_s, end_s in self._gaps(self.begin_s))
+
+    def overlap_s(self) -> float:
+        """Return the total time during which any program had two copies."""
+        samples = itertools.pairwise([*self.copies, (self.end_s, frozenset[Copy]())])
+        return sum(end_s - begin_s for (begin_s, now), (end_s, _) in samples if duplicated(now))
+
+    def is_available(self) -> bool:
+        """Return whether the service responded steadily at the end of the period."""
+        gaps = self._gaps(self.end_s - STEADY_S)
+        return all(end_s - begin_s <= GAP_S_MAX for begin_s, end_s in gaps)
+
+    def failures(self) -> list[str]:
+        """Return the reasons why the event has failed, or an empty list."""
+        found = []
+        if not self.is_available():
+            found.append("the service did not return")
+        if programs := duplicated(self.copies[-1][1]):
+            found.append(f"two copies remain of {', '.join(programs)}")
+        for begin_s, end_s in self._gaps(self.begin_s):
+            if end_s - begin_s > HEALTHY_OUTAGE_S_MAX:
+                shown = {status for time_s, status in self.health if begin_s < time_s < end_s}
+                if shown == {"Healthy"}:
+                    found.append(f"Healthy throughout an outage of {end_s - begin_s:.0f} s")
+        return found
