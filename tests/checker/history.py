@@ -51,13 +51,14 @@ class Deadlines:
 
 @dataclass(frozen=True, kw_only=True)
 class Configuration:
-    """The rules file and the options that apply to the whole history.
+    """The first rules file, and the options that apply to the whole history.
 
     Attributes:
         directors: the hosts that vote at first; empty if all do.
         core: the directors of a mesh that vote; empty if all directors do.
         quorum: the option of that name; None for its default.
         programs: the rule of each managed program. All other programs are unmanaged.
+        conciliation: the option `conciliation_strategy`; None if it is not set.
         nodes: the node of each host that shares one with others.
         starting: the option `starting_strategy`.
         labels: the labels of each host that has some.
@@ -71,7 +72,7 @@ class Configuration:
     directors: tuple[str, ...] = ()
     core: tuple[str, ...] = ()
     quorum: int | None = None
-    conciliation: ConciliationStrategy = ConciliationStrategy.USER
+    conciliation: ConciliationStrategy | None = None
     deadlines: Deadlines = Deadlines()
     nodes: Mapping[str, str] = field(default_factory=dict)
     starting: StartingStrategy = StartingStrategy.CONFIG
@@ -171,7 +172,8 @@ class FaultKind(Enum):
     AGENT_DOWN = auto()
     #: Supervisord was killed, and its programs and its agent continue without it.
     ORPHANED = auto()
-    #: Nothing runs on the host. This includes the time before its first boot.
+    #: Nothing runs on the host, after a power cut or an orderly shutdown. This includes the time
+    #: before its first boot. A host that stays off has a fault that ends late, or never.
     HOST_DOWN = auto()
 
 
@@ -183,6 +185,35 @@ class Fault:
     hosts: tuple[str, ...]
     start_s: float
     end_s: float = NEVER
+
+
+@dataclass(eq=False)
+class Breakdown:
+    """A period in which a program cannot work on some hosts, whatever its state in Supervisor.
+
+    The program fails to start, crashes soon after each start, or fails its checks. With one host,
+    this is a fault such as a full disk. With all hosts, it is an outage of something that the
+    program needs, or a mistyped command. Outside these periods the checker expects that a program
+    works once it is started.
+    """
+
+    program: str
+    hosts: tuple[str, ...]
+    start_s: float
+    end_s: float = NEVER
+
+
+@dataclass(frozen=True)
+class RulesChange:
+    """An operator ran `rules apply` at `at_s`, and the command succeeded.
+
+    Attributes:
+        programs: the new rules of the programs that changed. Only `running_failure_strategy` may
+            differ from `Configuration.programs`.
+    """
+
+    at_s: float
+    programs: Mapping[str, ProcessRule]
 
 
 class Origin(Enum):
@@ -197,6 +228,8 @@ class Ending(Enum):
     """Why a run ends."""
 
     COMPLETED = auto()
+    #: Also an expected exit of a program that is meant to keep running, and a run that its host
+    #: ends after repeated failures.
     CRASHED = auto()
     START_FAILED = auto()
     STOPPED_BY_AGENT = auto()
@@ -205,6 +238,7 @@ class Ending(Enum):
     UNFINISHED_UPDATE = auto()
     #: Stopped by a finished update, or by a reload.
     UPDATED = auto()
+    #: Stopped by an orderly shutdown, or exited by itself during one.
     SHUT_DOWN = auto()
     POWER_LOST = auto()
     #: Stopped by its own host because of `self_fence`.
@@ -299,6 +333,8 @@ class History:
     runs: list[Run] = field(default_factory=list)
     installations: list[Installation] = field(default_factory=list)
     director_changes: list[tuple[float, tuple[str, ...]]] = field(default_factory=list)
+    breakdowns: list[Breakdown] = field(default_factory=list)
+    rules_changes: list[RulesChange] = field(default_factory=list)
 
     def voters_at(self, at_s: float) -> tuple[str, ...]:
         """Return the hosts that could become master at a time."""
@@ -319,6 +355,7 @@ class SupervisordRecorder:
         self._host = host
         self._latest: dict[str, Run] = {}
         self._installed: dict[str, Installation] = {}
+        self._is_shutting_down = False
 
     def started(self, at_s: float, program: str, origin: Origin) -> None:
         """Record a new run, unless the previous one has not ended."""
@@ -365,14 +402,29 @@ class SupervisordRecorder:
     def ended(self, at_s: float, program: str, ending: Ending = Ending.CRASHED) -> None:
         """Record the end of a run that supervisord will not restart by itself.
 
-        `ending` is ignored if the run was being stopped. A crash before RUNNING is recorded as a
-        failed start.
+        Pass COMPLETED for an expected exit, and CRASHED for any other. The recorded ending also
+        depends on the circumstances, and `ending` is ignored if the run was being stopped.
         """
         if run := self._alive(program):
-            if ending is Ending.CRASHED and run.running_s == NEVER:
-                ending = Ending.START_FAILED
             run.end_s = at_s
-            run.ending = run.ending or ending
+            run.ending = run.ending or self._in_context(run, ending)
+
+    def shutting_down(self) -> None:
+        """Record that an orderly shutdown has begun, in which programs may exit by themselves.
+
+        If the programs receive SIGTERM together with supervisord, call this before their exits.
+        """
+        self._is_shutting_down = True
+
+    def _in_context(self, run: Run, ending: Ending) -> Ending:
+        if ending not in (Ending.COMPLETED, Ending.CRASHED):
+            return ending
+        rule = self._history.configuration.programs.get(run.program, ProcessRule())
+        if self._is_shutting_down and (ending is Ending.CRASHED or rule.start_sequence > 0):
+            return Ending.SHUT_DOWN
+        if ending is Ending.COMPLETED and not rule.keeps_running:
+            return ending
+        return Ending.START_FAILED if run.running_s == NEVER else Ending.CRASHED
 
     def installed(self, at_s: float, programs: Iterable[str]) -> None:
         """Record that supervisord has loaded programs; those that it already has are ignored."""
@@ -403,6 +455,7 @@ class SupervisordRecorder:
             installation.end_s = at_s
             installation.ending = ending
         self._installed.clear()
+        self._is_shutting_down = False
 
     def _alive(self, program: str) -> Run | None:
         run = self._latest.get(program)
