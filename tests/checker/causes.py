@@ -16,14 +16,14 @@ from supvisors.model import ConciliationStrategy, RunningFailureStrategy, Starti
 from tests.checker.desired import Write
 from tests.checker.failures import (
     HOST_ENDINGS,
-    RESTART_WINDOW_S,
-    RESTARTING,
-    RESTARTS_MAX,
     Failure,
     cleared_s,
     conciliations,
     failures_of,
     idle_s,
+    may_restart,
+    rivals,
+    rules_changes_s,
     updates_s,
 )
 from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run
@@ -71,7 +71,7 @@ class Cause:
         known_s: by when the master has acted on it, if it could.
         restarts: it also justifies stopping the runs that began before `known_s`.
         after: the endings of the previous run after which it applies; None stands for no run.
-        is_retry: it counts toward the restart limit.
+        is_retry: the program itself has failed, so the back-off applies.
     """
 
     kind: Kind
@@ -93,7 +93,6 @@ class Causes:
         of_start: by run, the causes that were still unused at its start. Empty for a start
             without a cause.
         of_stop: by run, the causes that can explain why an agent stopped it.
-        over_limit: the runs whose only cause was a crash beyond the restart limit.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -102,7 +101,6 @@ class Causes:
         self.failures = {slot: list(failures_of(cluster, slot)) for slot in cluster.slots}
         self.of_start: dict[Run, list[Cause]] = {}
         self.of_stop: dict[Run, list[Cause]] = {}
-        self.over_limit: set[Run] = set()
         self._all: dict[Slot, list[Cause]] = {}
         self._used: set[Cause] = set()
         self.failovers = {
@@ -142,7 +140,6 @@ class Causes:
     def _match(self, slot: Slot) -> None:
         starts = [(run.start_s, False, run) for run in slot.runs if run.origin is Origin.AGENT]
         stops = [(r.stopping_s, True, r) for r in slot.runs if r.ending is Ending.STOPPED_BY_AGENT]
-        retries_s: list[float] = []
         for at_s, is_stop, run in sorted(starts + stops, key=lambda event: event[:2]):
             if is_stop:
                 self._explain_stop(slot, run)
@@ -150,16 +147,6 @@ class Causes:
             causes = self.unused(slot, at_s)
             self.of_start[run] = causes
             self._use(slot, run, causes)
-            if causes and all(cause.is_retry for cause in causes):
-                # An operator's start resets the count, also if it was made with supervisorctl.
-                manual_s = [r.start_s for r in slot.runs if r.origin is Origin.SUPERVISORCTL]
-                since_s = max([at_s - RESTART_WINDOW_S, *(s for s in manual_s if s < at_s)])
-                retries_s = [each_s for each_s in retries_s if each_s > since_s]
-                retries_s.append(at_s)
-                if len(retries_s) > RESTARTS_MAX:
-                    self.over_limit.add(run)
-            else:
-                retries_s = []
 
     def _use(self, slot: Slot, run: Run, causes: list[Cause]) -> None:
         """Mark the causes that a start has certainly used up, choosing the weakest."""
@@ -201,10 +188,7 @@ class Causes:
                 case Action.ROLLING_RESTART:
                     yield replace(named, restarts=True, after=_HAS_RUN)
                 case Action.ENABLE:
-                    switches = (slot.stopped, slot.disabled)
-                    is_lifted = any(s.possibly_set(named.at_s, named.known_s) for s in switches)
-                    may_repeat = slot.is_automatic and is_lifted
-                    yield replace(named, after=_ANY if may_repeat else _UNFINISHED)
+                    yield replace(named, after=_UNFINISHED)
                 case Action.START_APPLICATION | Action.RESTART_APPLICATION:
                     yield self._application_request(slot, command)
                 case Action.END_CLUSTER:
@@ -240,13 +224,14 @@ class Causes:
     def _replacements(self, slot: Slot) -> Iterator[Cause]:
         for run in slot.runs:
             cause = self._cause(Kind.REPLACEMENT, run.end_s, run)
+            boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
             if run.ending in (Ending.START_FAILED, Ending.UPDATED, Ending.UNFINISHED_UPDATE):
-                yield cause
+                yield replace(cause, is_retry=run.has_failed)
             elif run.ending in HOST_ENDINGS:
-                may_move = slot.rule.running_failure_strategy in RESTARTING
-                boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
-                is_free = may_move or slot.ready_s(run) > run.end_s
-                yield cause if is_free else self._cause(Kind.REPLACEMENT, boot_s, run)
+                is_free = may_restart(self._cluster, slot, run.end_s) or slot.ready_s(run) > run.end_s
+                drains = self._cluster.drained[run.host].possibly_set(run.end_s, boot_s)
+                at_s = max(run.end_s, min([boot_s, *(drain.issued_s for drain in drains)]))
+                yield cause if is_free else self._cause(Kind.REPLACEMENT, at_s, run)
             elif run.ending is Ending.FENCED:
                 # A program that may not move starts again only when the fault is over.
                 faults = self._cluster.history.faults
@@ -255,6 +240,11 @@ class Causes:
             elif run.ending is Ending.CRASHED:
                 for update_s in updates_s(self._cluster, run)[:1]:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
+                if slot.rule.keeps_running:
+                    yield self._cause(Kind.REPLACEMENT, boot_s, run)
+            for at_s in rules_changes_s(self._cluster, slot, run):
+                if run.ending is not Ending.COMPLETED and may_restart(self._cluster, slot, at_s):
+                    yield self._cause(Kind.REPLACEMENT, at_s, run)
             yield from self._unrecorded_ends(run)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
@@ -289,21 +279,31 @@ class Causes:
 
     def _strategies(self, slot: Slot) -> Iterator[Cause]:
         """Yield the causes that come from failures anywhere in the application."""
-        delay_s = self._cluster.deadlines.recovery_s  # covers the longest back-off
-        for failure in self.application_failures(slot, RunningFailureStrategy.RESTART_APPLICATION):
+        failures = self.application_failures(slot, RunningFailureStrategy.RESTART_APPLICATION)
+        for failure in [*failures, *self._departures(slot)]:
             if failure.slot is not slot:
-                known_s = self._calm_after(failure.at_s, lasting_s=delay_s)
+                pause_s = failure.slot.longest_pause_s(failure.at_s)
+                lasting_s = max(pause_s + 1.0, self._cluster.deadlines.recovery_s)
+                known_s = self._calm_after(failure.at_s, lasting_s=lasting_s)
                 cause = Cause(Kind.APPLICATION_STRATEGY, failure.at_s, known_s, failure.run)
                 yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
         for failure in self.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
             cause = self._cause(Kind.ORDERED_FAILOVER, cleared_s(self._cluster, failure), None)
             yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
         # The starting failure strategy STOP acts like STOP_APPLICATION.
-        for other in filter(_stops_application, self._cluster.members(slot.application)):
+        for other in filter(stops_application, self._cluster.members(slot.application)):
             for run in (run for run in other.runs if run.ending is Ending.START_FAILED):
                 at_s = cleared_s(self._cluster, Failure(other, run, run.end_s, is_loss=False))
                 cause = self._cause(Kind.ORDERED_FAILOVER, at_s, None)
                 yield _for_slot(replace(cause, after=frozenset({Ending.COMPLETED})), slot)
+
+    def _departures(self, slot: Slot) -> Iterator[Failure]:
+        """Yield the failures for which the colocated application of a slot may leave its home."""
+        cluster = self._cluster
+        for member in cluster.members(slot.application) if cluster.is_colocated(slot) else ():
+            for run in member.runs if member.rule.required else ():
+                if run.has_failed and may_restart(cluster, member, run.end_s):
+                    yield Failure(member, run, min(run.stopping_s, run.end_s), is_loss=False)
 
     def _failovers(self, application: str) -> Iterator[Cause]:
         """Yield a cause for each event that may leave an application without a live process."""
@@ -439,7 +439,8 @@ class Causes:
     def _other_stops(self, slot: Slot, run: Run) -> Iterator[Cause]:
         cluster = self._cluster
         at_s = run.stopping_s
-        if conciliations(cluster, slot, run) - {ConciliationStrategy.STOP}:
+        is_chosen = conciliations(cluster, slot, run) - {ConciliationStrategy.STOP}
+        if is_chosen or any(self._gives_way(slot, run, o) for o in rivals(cluster, slot, run)):
             yield Cause(Kind.CONFLICT, at_s)
         for fault in cluster.timeline.faults(FaultKind.ORPHANED, run.host):
             if run.start_s <= fault.start_s <= at_s <= self._calm_after(fault.start_s):
@@ -454,9 +455,23 @@ class Causes:
         if any(self._may_fail_start(other, run) for other in cluster.members(slot.application)):
             yield Cause(Kind.STARTING_FAILURE, at_s)
 
+    def _gives_way(self, slot: Slot, run: Run, other: Run) -> bool:
+        """Return whether, without a strategy, a replaced copy or a failed replacement may stop."""
+        cluster = self._cluster
+        is_older = run.start_s < other.start_s
+        replacement = other if is_older else run
+        if cluster.configuration.conciliation is not None or replacement.origin is not Origin.AGENT:
+            return False
+        return (
+            is_older
+            or slot.overdue_s(run) <= run.stopping_s
+            or bool(run.lapses)
+            or any(each.has_failed for each in slot.duplicates(other))
+        )
+
     def _may_fail_start(self, slot: Slot, stopped: Run) -> bool:
         """Return whether a slot may have stopped its application by failing to start."""
-        if not _stops_application(slot):
+        if not stops_application(slot):
             return False
         at_s = stopped.stopping_s
         runs = [run for run in slot.runs if run.start_s <= at_s]
@@ -476,7 +491,8 @@ class Causes:
         )
 
 
-def _stops_application(slot: Slot) -> bool:
+def stops_application(slot: Slot) -> bool:
+    """Return whether a failed start of a slot stops its application."""
     rule = slot.rule
     return rule.required and rule.starting_failure_strategy is StartingFailureStrategy.STOP
 

@@ -6,6 +6,7 @@ never sees the state of an agent, a log line or the text of a message.
 
 from __future__ import annotations
 
+from tests.checker.availability import check_availability
 from tests.checker.causes import Causes
 from tests.checker.commands import check_commands
 from tests.checker.convergence import check_convergence
@@ -26,8 +27,8 @@ from tests.checker.slots import Cluster
 def check(history: History, now_s: float) -> Report:
     """Return the violations of a history that is complete up to `now_s`.
 
-    Call this after all faults have ended, apart from hosts that stay down, and again later for
-    as long as a violation is open.
+    Call this after all faults have ended, apart from hosts that stay down or sick, and again later
+    for as long as a violation is open.
     """
     cluster = Cluster(history, now_s)
     causes = Causes(cluster)
@@ -43,5 +44,6 @@ def check(history: History, now_s: float) -> Report:
     check_health(cluster, causes, report)
     check_commands(cluster, causes, report)
     check_convergence(cluster, causes, report)
+    check_availability(cluster, causes, report)
     report.violations.sort(key=lambda violation: violation.at_s)
     return report

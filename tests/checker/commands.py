@@ -152,7 +152,7 @@ def _check_restart(cluster: Cluster, causes: Causes, command: Command, report: R
         return
     for slot in slots:
         is_rolling = command.action is Action.ROLLING_RESTART
-        if is_rolling and not has_requirements_met(cluster, causes, slot):
+        if is_rolling and not has_requirements_met(cluster, causes, slot, cluster.now_s):
             continue  # it keeps running, because it could not start again
         for run in _known_runs(cluster, slot, command):
             if run.is_alive(cluster.now_s) and _is_uncontested(cluster, slot, command, NEVER):
@@ -227,7 +227,7 @@ def _check_drains(cluster: Cluster, causes: Causes, report: Report) -> None:
                 and not (cluster.is_manual(slot, run) and run.start_s > drain.issued_s)
                 and not slot.disabled.possibly_set(cluster.now_s)
                 and cluster.can_leave(slot, cluster.now_s)
-                and has_requirements_met(cluster, causes, slot)
+                and has_requirements_met(cluster, causes, slot, cluster.now_s)
             ):
                 detail = f"{run} fits elsewhere, and was not moved after {drain}"
                 violation = cluster.overdue(Property.COMMANDS, "drain-unfinished", detail)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
-from tests.checker.causes import ORDERED, Causes, Kind
+from tests.checker.causes import ORDERED, Causes, Kind, stops_application
 from tests.checker.desired import Write
 from tests.checker.failures import (
     HOST_ENDINGS,
-    RESTARTING,
-    RESTARTS_MAX,
     Failure,
     cleared_s,
     conciliations,
+    may_restart,
+    must_restart,
     updates_s,
 )
 from tests.checker.health import has_requirements_met
@@ -27,7 +27,7 @@ def check_convergence(cluster: Cluster, causes: Causes, report: Report) -> None:
         alive = slot.alive(cluster.now_s)
         if not alive:
             _check_is_rightly_down(cluster, causes, slot, report)
-        if len(alive) > 1 and _must_conciliate(cluster, alive[-1]):
+        if len(alive) > 1 and _must_conciliate(cluster, slot, alive):
             detail = f"{slot} still runs on {', '.join(run.host for run in alive)}"
             report.add(cluster.overdue(Property.ONE_COPY, "unresolved", detail))
         for failure in causes.failures[slot]:
@@ -35,8 +35,10 @@ def check_convergence(cluster: Cluster, causes: Causes, report: Report) -> None:
     _check_nothing_changes(cluster, report)
 
 
-def _must_conciliate(cluster: Cluster, youngest: Run) -> bool:
-    return cluster.configuration.conciliation is not ConciliationStrategy.USER or any(
+def _must_conciliate(cluster: Cluster, slot: Slot, copies: list[Run]) -> bool:
+    is_set = cluster.configuration.conciliation not in (None, ConciliationStrategy.USER)
+    youngest = copies[-1]
+    return is_set or cluster.resolves_by_default(slot, copies) or any(
         command.action is Action.CONCILIATE
         and command.result is Result.SUCCEEDED
         and cluster.reported_s(youngest, youngest.start_s) <= command.issued_s
@@ -48,16 +50,16 @@ def _must_conciliate(cluster: Cluster, youngest: Run) -> bool:
 def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
     now_s = cluster.now_s
     request = slot.stopped.certainly_cleared(now_s)
-    if request is None or slot.disabled.possibly_set(now_s) or _is_held_up(cluster, causes, slot):
+    if request is None or slot.disabled.possibly_set(now_s):
+        return
+    if is_held_up(cluster, causes, slot, now_s):
         return
     last = slot.last_ended(now_s)
     avoid: set[str] = set()
     if last is not None and (newer := _newer_request(cluster, slot, last)):
         request = newer
     elif last is not None:
-        # Of copies that ended at about the same time, any may have been the master's.
-        calm_after = cluster.timeline.calm_after
-        runs = [last, *(r for r in slot.duplicates(last) if calm_after(r.end_s) > last.end_s)]
+        runs = cluster.last_runs(slot, now_s)
         if not all(_needs_replacement(cluster, causes, slot, run) for run in runs):
             return
         avoid = slot.failed_hosts | _timed_out_hosts(causes, runs)
@@ -119,8 +121,11 @@ def _newer_request(cluster: Cluster, slot: Slot, last: Run) -> Write | None:
 
 
 def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -> bool:
-    """Return whether the way in which a run ended obliges the cluster to start another."""
-    is_restarting = slot.rule.running_failure_strategy in RESTARTING
+    """Return whether the way in which a run ended obliges the cluster to start another at once.
+
+    The retries of a service, which have a back-off, belong to the property `availability`.
+    """
+    is_restarting = must_restart(cluster, slot, run.end_s)
     is_rolling = any(command.action is Action.ROLLING_RESTART for command in slot.commands)
     is_back = cluster.timeline.is_back(run.host, run.end_s)
     must_move = is_restarting or slot.ready_s(run) == NEVER
@@ -128,12 +133,16 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
         case Ending.COMPLETED:
             return False
         case Ending.CRASHED if slot.rule.wait_exit:
-            return False
+            is_final = stops_application(slot) or cluster.may_be_given_up(slot, cluster.now_s)
+            is_requested = any(write.source for write in slot.stopped.clears)
+            is_sick = cluster.sick_hosts(slot, cluster.now_s)
+            return is_restarting and not (is_final or is_requested or is_sick)
         case Ending.CRASHED:
-            is_retried = is_restarting and not _may_be_given_up(cluster, slot)
-            return is_retried or _is_updated_in_place(cluster, run)
+            # A wrong liveness check must not leave a service stopped.
+            is_checked = is_restarting and run.was_stopped_unhealthy and not stops_application(slot)
+            return is_checked or _is_updated_in_place(cluster, run)
         case Ending.START_FAILED:
-            return not (slot.rule.wait_exit or is_rolling or _may_be_given_up(cluster, slot))
+            return not (slot.rule.wait_exit or is_rolling or may_restart(cluster, slot, run.end_s))
         case Ending.POWER_LOST | Ending.SHUT_DOWN:
             return is_back or (run.ending is Ending.POWER_LOST and must_move)
         case Ending.UPDATED | Ending.UNFINISHED_UPDATE | Ending.FENCED:
@@ -156,26 +165,18 @@ def _timed_out_hosts(causes: Causes, runs: list[Run]) -> set[str]:
     return {run.host for run, cause in stops if cause.kind is Kind.START_TIMEOUT}
 
 
-def _may_be_given_up(cluster: Cluster, slot: Slot) -> bool:
-    """Return whether a slot has failed often enough to have reached the restart limit."""
-    is_shared = slot.rule.running_failure_strategy is RunningFailureStrategy.RESTART_APPLICATION
-    slots = [s for s in cluster.members(slot.application) if is_shared or s.program == slot.program]
-    endings = [run.ending for each in slots for run in each.runs]
-    return endings.count(Ending.CRASHED) + endings.count(Ending.START_FAILED) > RESTARTS_MAX
-
-
-def _is_held_up(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
+def is_held_up(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a failure of another program may keep a slot down."""
-    if not has_requirements_met(cluster, causes, slot):
+    if not has_requirements_met(cluster, causes, slot, at_s):
         return True
-    starts_s = [write.issued_s for write in slot.stopped.clearing_writes(cluster.now_s)]
+    starts_s = [write.issued_s for write in slot.stopped.clearing_writes(at_s)]
     for failure in causes.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
         is_back = failure.is_loss and cluster.timeline.is_back(failure.run.host, failure.at_s)
-        is_back = is_back and _can_start(cluster, failure.slot)
-        if not is_back and max(starts_s) < cluster.timeline.calm_after(failure.at_s):
+        is_back = is_back and _can_start(cluster, failure.slot, at_s)
+        if failure.at_s <= at_s and not is_back and max(starts_s) < cluster.timeline.calm_after(failure.at_s):
             return True
-    last = slot.last_ended(cluster.now_s)
-    kinds = {cause.kind for cause in causes.current(slot, cluster.now_s)}
+    last = slot.last_ended(at_s)
+    kinds = {cause.kind for cause in causes.current(slot, at_s)}
     is_first_start = (
         last is None
         or slot.ready_s(last) == NEVER
@@ -183,7 +184,7 @@ def _is_held_up(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
         or any(last.start_s <= each.known_s for each in causes.failovers[slot.application])
     )
     for other in cluster.members(slot.application):
-        if other is slot or not is_blocking(other) or _is_satisfied(cluster, causes, other):
+        if other is slot or not is_blocking(other) or _is_satisfied(cluster, causes, other, at_s):
             continue
         if other.rule.starting_failure_strategy is StartingFailureStrategy.STOP:
             return True
@@ -192,21 +193,20 @@ def _is_held_up(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
     return False
 
 
-def _can_start(cluster: Cluster, slot: Slot) -> bool:
-    now_s = cluster.now_s
-    is_forbidden = slot.stopped.possibly_set(now_s) or slot.disabled.possibly_set(now_s)
-    return not is_forbidden and bool(cluster.fitting_hosts(slot, now_s))
+def _can_start(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    is_forbidden = slot.stopped.possibly_set(at_s) or slot.disabled.possibly_set(at_s)
+    return not is_forbidden and bool(cluster.fitting_hosts(slot, at_s))
 
 
-def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
-    """Return whether a required slot certainly blocks nothing at the end of the history."""
-    if alive := slot.alive(cluster.now_s):
-        return all(slot.rule.readiness is None or run.passed_s < NEVER for run in alive)
-    last = slot.last_ended(cluster.now_s)
+def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+    """Return whether a required slot certainly blocks nothing at a time."""
+    if alive := slot.alive(at_s):
+        return all(slot.rule.readiness is None or run.passed_s <= at_s for run in alive)
+    last = slot.last_ended(at_s)
     if last is None or last.ending is not Ending.COMPLETED:
         return False
-    can_start = _can_start(cluster, slot) and has_requirements_met(cluster, causes, slot)
-    return can_start or not causes.unused(slot, cluster.now_s)
+    can_start = _can_start(cluster, slot, at_s) and has_requirements_met(cluster, causes, slot, at_s)
+    return can_start or not causes.unused(slot, at_s)
 
 
 def _check_application_strategy(
@@ -219,12 +219,14 @@ def _check_application_strategy(
         is_due = cleared_s(cluster, failure) == NEVER
     else:
         is_due = failure.strategy is RunningFailureStrategy.RESTART_APPLICATION
-        is_due = is_due and not _may_be_given_up(cluster, slot)
+        is_due = is_due and not (slot.rule.wait_exit or cluster.may_be_given_up(slot, run.end_s))
+        is_due = is_due and run.end_s + slot.longest_pause_s(run.end_s) < cluster.now_s
     has_failed = run.ending is (Ending.POWER_LOST if failure.is_loss else Ending.CRASHED)
     if (
         not (is_due and has_failed and slot.rule.single and run.origin is Origin.AGENT)
         or (failure.is_loss and cluster.timeline.next_boot(run.host, run.end_s) < NEVER)
         or slot.duplicates(run)
+        or len(cluster.strategies(slot, failure.at_s, NEVER)) > 1
         or cluster.reported_s(run, slot.ready_s(run)) > run.end_s
         or (not failure.is_loss and cluster.down_before_report_s(run, run.end_s) < NEVER)
         or not _is_left_alone(cluster, slot, run.start_s)
@@ -262,6 +264,6 @@ def _check_nothing_changes(cluster: Cluster, report: Report) -> None:
         times_s = [run.start_s] if run.origin is Origin.AGENT else []
         times_s += [run.stopping_s] if run.ending is Ending.STOPPED_BY_AGENT else []
         for at_s in times_s:
-            if at_s > cluster.quiet_since_s(at_s) + cluster.deadlines.settle_s:
+            if at_s > cluster.quiet_since_s(at_s) + cluster.settle_s(at_s):
                 detail = f"{run} was started or stopped after the cluster had to be settled"
                 report.add(Violation(Property.CONVERGENCE, "unsettled", at_s, detail))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy
@@ -11,9 +11,6 @@ from tests.checker.history import NEVER, Action, Ending, FaultKind, Run
 from tests.checker.report import Exemption
 from tests.checker.slots import Cluster, Slot
 
-#: A crashing program is restarted this many times within the window (docs/applications.md).
-RESTARTS_MAX: Final = 5
-RESTART_WINDOW_S: Final = 600.0
 RESTARTING: Final = (
     RunningFailureStrategy.RESTART_PROCESS,
     RunningFailureStrategy.RESTART_APPLICATION,
@@ -35,15 +32,32 @@ class Failure:
     at_s: float
     is_loss: bool
     exemption: Exemption | None = None
+    strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
 
-    @property
-    def strategy(self) -> RunningFailureStrategy:
-        return self.slot.rule.running_failure_strategy
+
+def may_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    """Return whether a slot may have a restarting strategy when the master sees an event."""
+    known_s = cluster.timeline.calm_after(at_s)
+    return not cluster.strategies(slot, at_s, known_s).isdisjoint(RESTARTING)
+
+
+def must_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    """Return whether a slot has a restarting strategy from a time on."""
+    return cluster.strategies(slot, at_s, NEVER).issubset(RESTARTING)
 
 
 def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
-    """Yield the crashes and losses of a slot."""
+    """Yield the crashes and losses of a slot, once for each strategy that may apply to them."""
+    for failure in _events(cluster, slot):
+        known_s = cluster.timeline.calm_after(failure.at_s)
+        for strategy in sorted(cluster.strategies(slot, failure.at_s, known_s)):
+            yield replace(failure, strategy=strategy)
+
+
+def _events(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
     for run in slot.runs:
+        if run.ending is Ending.SHUT_DOWN and may_restart(cluster, slot, run.end_s):
+            yield Failure(slot, run, min(run.stopping_s, run.end_s), is_loss=True)
         if run.ending is Ending.CRASHED:
             yield Failure(slot, run, run.end_s, is_loss=False)
         if run.ending is Ending.STOPPED_BY_AGENT and ConciliationStrategy.RUNNING_FAILURE in (
@@ -79,12 +93,17 @@ def _losses_s(cluster: Cluster, run: Run) -> list[float]:
     return times_s[:1] + [at_s for at_s in times_s[1:] if at_s <= run.end_s]
 
 
+def rivals(cluster: Cluster, slot: Slot, run: Run) -> list[Run]:
+    """Return the other copies that may have seemed alive when the stop of a run began."""
+    calm_after = cluster.timeline.calm_after
+    return [o for o in slot.duplicates(run) if o.start_s <= run.stopping_s <= calm_after(o.end_s)]
+
+
 def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStrategy]:
     """Return the strategies by which the master may have stopped a run as a duplicate."""
     at_s = run.stopping_s
     calm_after = cluster.timeline.calm_after
-    duplicates = [o for o in slot.duplicates(run) if o.start_s <= at_s <= calm_after(o.end_s)]
-    if not duplicates:
+    if not rivals(cluster, slot, run):
         return set()
     strategies = {
         command.strategy
@@ -94,7 +113,8 @@ def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStr
         and command.issued_s <= at_s
         and run.start_s <= calm_after(command.issued_s)
     }
-    return (strategies | {cluster.configuration.conciliation}) - {ConciliationStrategy.USER}
+    strategies.add(cluster.configuration.conciliation or ConciliationStrategy.USER)
+    return strategies - {ConciliationStrategy.USER}
 
 
 def cleared_s(cluster: Cluster, failure: Failure) -> float:
@@ -107,10 +127,17 @@ def cleared_s(cluster: Cluster, failure: Failure) -> float:
         if write.applied_s > run.start_s and write.source is not run
     ]
     times_s += updates_s(cluster, run)
+    times_s += rules_changes_s(cluster, failure.slot, run)
     if failure.is_loss:
         is_down = run.ending in HOST_ENDINGS
         times_s.append(cluster.timeline.next_boot(run.host, run.end_s) if is_down else failure.at_s)
     return max(failure.at_s, min(times_s, default=NEVER))
+
+
+def rules_changes_s(cluster: Cluster, slot: Slot, run: Run) -> list[float]:
+    """Return when the strategy of a slot was changed, after the end of one of its runs."""
+    changes = cluster.history.rules_changes
+    return [c.at_s for c in changes if slot.program in c.programs and c.at_s >= run.end_s]
 
 
 def updates_s(cluster: Cluster, run: Run) -> list[float]:

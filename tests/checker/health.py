@@ -28,24 +28,23 @@ def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
             _check_stop_wins(cluster, slot, run, report)
 
 
-def has_requirements_met(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
-    """Return whether all entries of a slot are certainly met at the end of the history."""
-    return all(_is_met(cluster, causes, name) for name in cluster.required_programs(slot))
+def has_requirements_met(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+    """Return whether all entries of a slot are certainly met at a time."""
+    return all(_is_met(cluster, causes, name, at_s) for name in cluster.required_programs(slot))
 
 
-def _is_met(cluster: Cluster, causes: Causes, program: str) -> bool:
-    now_s = cluster.now_s
+def _is_met(cluster: Cluster, causes: Causes, program: str, at_s: float) -> bool:
     rule = cluster.configuration.programs.get(program, ProcessRule())
     if rule.wait_exit:
         return any(
-            (last := slot.last_ended(now_s)) is not None
+            (last := slot.last_ended(at_s)) is not None
             and last.ending is Ending.COMPLETED
-            and not slot.alive(now_s)
-            and not causes.unused(slot, now_s)
+            and not slot.alive(at_s)
+            and not causes.unused(slot, at_s)
             for slot in cluster.slots
             if slot.program == program
         )
-    return cluster.was_met(program, now_s, now_s)
+    return cluster.was_met(program, at_s, at_s)
 
 
 def _check_requires(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:

@@ -40,6 +40,7 @@ class Deadlines:
         stop_s: from the return of contact until a stopped program or a duplicate has ended.
         settle_s: from the last fault or command until everything runs that should.
         stop_timeout_s: after which the next stop sequence proceeds without a slow program.
+        sick_host_s: how much longer a service may be down for each host on which it cannot work.
     """
 
     message_s: float = 1.0
@@ -47,6 +48,7 @@ class Deadlines:
     stop_s: float = 45.0
     settle_s: float = 150.0
     stop_timeout_s: float = 10.0
+    sick_host_s: float = 120.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -87,9 +89,11 @@ class Configuration:
     @property
     def allows_two_masters(self) -> bool:
         """Whether the quorum is below a majority, as it is by default with two hosts."""
-        if self.quorum is None:
-            return len(self.voters) == 2
-        return 2 * self.quorum <= len(self.voters)
+        return 2 * self.quorum_of(self.voters) <= len(self.voters)
+
+    def quorum_of(self, voters: tuple[str, ...]) -> int:
+        """Return how many of some voters can elect a master."""
+        return self.quorum or (1 if len(voters) == 2 else len(voters) // 2 + 1)
 
 
 class Action(Enum):
@@ -209,7 +213,7 @@ class RulesChange:
 
     Attributes:
         programs: the new rules of the programs that changed. Only `running_failure_strategy` may
-            differ from `Configuration.programs`.
+            differ from `Configuration.programs`, and neither value may be SHUTDOWN or RESTART.
     """
 
     at_s: float
@@ -284,6 +288,15 @@ class Run:
     late_s: float = NEVER
     lapses: list[Interval] = field(default_factory=list)
     health_restarts: list[Interval] = field(default_factory=list)
+
+    @property
+    def has_failed(self) -> bool:
+        return self.ending in (Ending.CRASHED, Ending.START_FAILED)
+
+    @property
+    def was_stopped_unhealthy(self) -> bool:
+        """Whether its last process was stopped because it failed its liveness check."""
+        return bool(self.health_restarts) and self.health_restarts[-1].end_s == NEVER
 
     def is_alive(self, at_s: float) -> bool:
         return self.start_s <= at_s < self.end_s

@@ -6,7 +6,7 @@ from typing import Final
 
 from supvisors.model import StartingFailureStrategy
 from tests.checker.causes import ORDERED, Cause, Causes, Kind
-from tests.checker.failures import HOST_ENDINGS, RESTARTING
+from tests.checker.failures import HOST_ENDINGS, must_restart
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run, application_of
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.safety import agent_starts, partition
@@ -203,9 +203,7 @@ def _check_ordered_failover(
             continue
         first = next((each for each in other.runs if each.start_s >= lost.end_s), None)
         is_job = other.rule.wait_exit and last.ending is Ending.COMPLETED
-        is_moved = (
-            last.ending is Ending.POWER_LOST and other.rule.running_failure_strategy in RESTARTING
-        )
+        is_moved = last.ending is Ending.POWER_LOST and must_restart(cluster, other, last.end_s)
         if is_job and (first is None or first.start_s > at_s):
             if _could_run(cluster, other, lost.end_s, run):
                 detail = f"{run} replaced a lost application without running {other} first"

@@ -19,6 +19,7 @@ class Property(StrEnum):
     HEALTH = "health"
     COMMANDS = "commands"
     CONVERGENCE = "convergence"
+    AVAILABILITY = "availability"
 
 
 class Exemption(StrEnum):

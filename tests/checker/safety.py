@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import pairwise
+from typing import Final
 
 from tests.checker.causes import Causes
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run
 from tests.checker.report import Exemption, Property, Report, Violation
-from tests.checker.slots import Cluster, Slot
+from tests.checker.slots import Cluster, Slot, back_off_s
+
+#: A run that lasts this long resets the back-off (docs/applications.md).
+UPTIME_RESET_S: Final = 600.0
+#: The master measures a pause on its own clock, which may run fast.
+_PAUSE_TOLERANCE: Final = 0.95
 
 
 def agent_starts(cluster: Cluster) -> Iterator[tuple[Slot, Run]]:
@@ -27,9 +34,6 @@ def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
     for slot, run in agent_starts(cluster):
         found = causes.of_start[run]
         exemption = partition(cluster, run.start_s, run.host)
-        if run in causes.over_limit:
-            detail = f"{run} was restarted beyond the restart limit"
-            report.add(Violation(Property.CAUSE, "restart-limit", run.start_s, detail), exemption)
         if all(cause.exemption for cause in found):
             report.add(_uncaused_start(slot, run), found[0].exemption if found else exemption)
     for run, found in causes.of_stop.items():
@@ -37,8 +41,39 @@ def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
             detail = f"{run} was stopped without a cause"
             violation = Violation(Property.CAUSE, "stop", run.stopping_s, detail)
             report.add(violation, partition(cluster, run.stopping_s, run.host))
+    for slot in cluster.slots:
+        _check_retries(cluster, causes, slot, report)
     _check_other_programs(cluster, report)
     _check_fences(cluster, report)
+
+
+def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
+    """Check that the starts whose only cause is a failure respect the back-off and the limit."""
+    attempts = 0
+    tried: set[str] = set()
+    for previous, run in pairwise(slot.runs):
+        found = causes.of_start.get(run)
+        is_retry = found and previous.has_failed and all(cause.is_retry for cause in found)
+        if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
+            attempts = 0
+            tried.clear()
+        if not is_retry or previous.was_stopped_unhealthy:
+            continue
+        if previous.ending is Ending.START_FAILED:
+            tried.add(previous.host)
+            if run.host not in tried:
+                continue  # a failed start moves on at once
+        tried.clear()
+        kind = ""
+        if run.start_s - previous.end_s < back_off_s(attempts) * _PAUSE_TOLERANCE:
+            kind = "back-off"
+        if slot.rule.restart_limit is not None and attempts >= slot.rule.restart_limit:
+            kind = "restart-limit"
+        attempts += 1
+        if kind:
+            detail = f"{run} is restart {attempts}, after a failure at {previous.end_s:.2f} s"
+            violation = Violation(Property.CAUSE, kind, run.start_s, detail)
+            report.add(violation, partition(cluster, run.start_s, run.host))
 
 
 def _check_fences(cluster: Cluster, report: Report) -> None:

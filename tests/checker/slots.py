@@ -28,6 +28,11 @@ from tests.checker.timeline import Timeline
 LOADING_MAX: Final = 100
 #: How much longer than `within` the master waits for a run whose host never reports it as late.
 START_TIMEOUT_S: Final = 60.0
+#: The pause before each attempt to restart a program. The last one repeats.
+BACK_OFF_S: Final = (0, 1, 2, 4, 8, 16, 30)
+#: After this many attempts, the pause may be longer if each attempt interrupts other programs.
+MANY_ATTEMPTS: Final = 20
+LONG_PAUSE_S: Final = 300.0
 APPLICATION_ACTIONS: Final = (
     Action.START_APPLICATION,
     Action.STOP_APPLICATION,
@@ -40,6 +45,11 @@ _STARTS: Final = (
     Action.RESTART_APPLICATION,
 )
 RESTART_ACTIONS: Final = (Action.RESTART, Action.ROLLING_RESTART, Action.RESTART_APPLICATION)
+
+
+def back_off_s(attempts: int) -> float:
+    """Return the pause that follows a number of earlier attempts to restart a program."""
+    return BACK_OFF_S[min(attempts, len(BACK_OFF_S) - 1)]
 
 
 def ready_s(rule: ProcessRule, run: Run) -> float:
@@ -85,6 +95,15 @@ class Slot:
         """Return the run that ended last, up to a time."""
         ended = (run for run in self.runs if run.end_s <= at_s)
         return max(ended, key=lambda run: run.end_s, default=None)
+
+    def failure_count(self, at_s: float) -> int:
+        """Return how many runs have crashed or failed to start, up to a time."""
+        return sum(run.has_failed and run.end_s <= at_s for run in self.runs)
+
+    def longest_pause_s(self, at_s: float) -> float:
+        """Return for how long the next attempt may wait after the failures up to a time."""
+        count = self.failure_count(at_s)
+        return LONG_PAUSE_S if count > MANY_ATTEMPTS else back_off_s(count)
 
     def ready_s(self, run: Run) -> float:
         """Return when the start of a run succeeded; an init job must complete for that."""
@@ -144,6 +163,45 @@ class Cluster:
             for other in self.members(slot.application)
             if 0 < other.rule.start_sequence < slot.rule.start_sequence
         ]
+
+    def strategies(
+        self, slot: Slot, start_s: float, end_s: float | None = None
+    ) -> set[RunningFailureStrategy]:
+        """Return the running failure strategies that may be active at a time, or in a period."""
+        found = {slot.rule.running_failure_strategy}
+        for change in self.history.rules_changes:
+            if slot.program in change.programs and change.at_s <= (end_s or start_s):
+                if self.timeline.calm_after(change.at_s) < start_s:
+                    found.clear()
+                found.add(change.programs[slot.program].running_failure_strategy)
+        return found
+
+    def sick_hosts(self, slot: Slot, at_s: float) -> set[str]:
+        """Return the allowed hosts on which a slot cannot work at a time."""
+        return {
+            host
+            for each in self.history.breakdowns
+            if each.program == slot.program and each.start_s <= at_s < each.end_s
+            for host in each.hosts
+            if host in slot.hosts or any(run.host == host for run in slot.alive(at_s))
+        }
+
+    def may_be_given_up(self, slot: Slot, at_s: float) -> bool:
+        """Return whether a slot has a `restart_limit`, and has failed more often than that."""
+        limit = slot.rule.restart_limit
+        return limit is not None and slot.failure_count(at_s) > limit
+
+    def last_runs(self, slot: Slot, at_s: float) -> list[Run]:
+        """Return the copies that ended last, of which any may have been the master's."""
+        last = slot.last_ended(at_s)
+        if last is None:
+            return []
+        return [last, *(run for run in slot.duplicates(last) if self._is_current(run, last.end_s))]
+
+    def resolves_by_default(self, slot: Slot, copies: list[Run]) -> bool:
+        """Return whether no conciliation strategy is set, and a failover caused a conflict."""
+        is_manual = any(self.is_manual(slot, run) for run in copies)
+        return self.configuration.conciliation is None and not is_manual
 
     def required_programs(self, slot: Slot) -> list[str]:
         """Return the namespecs of all programs for which the entries of a slot stand."""
@@ -220,21 +278,27 @@ class Cluster:
             is_over = fault.end_s < NEVER or fault.kind is not FaultKind.HOST_DOWN
             if fault.start_s <= at_s:
                 times_s.append(min(fault.end_s, at_s) if is_over else fault.start_s)
-        for each in self.history.installations:
-            times_s += [each.start_s, each.end_s]
+        for periods in (self.history.installations, self.history.breakdowns):
+            times_s += [each_s for each in periods for each_s in (each.start_s, each.end_s)]
+        times_s += [change.at_s for change in self.history.rules_changes]
         for run in (run for slot in self.slots for run in slot.runs):
             if run.origin is not Origin.AGENT:
                 times_s.append(run.start_s)
-            if run.ending not in (Ending.STOPPED_BY_AGENT, Ending.START_FAILED):
+            if run.ending is not Ending.STOPPED_BY_AGENT:
                 times_s.append(run.end_s)
             if run.late_s < NEVER:
                 times_s.append(run.passed_s)
             times_s += [lapse.end_s for lapse in run.lapses]
         return max((each_s for each_s in times_s if each_s <= at_s), default=0.0)
 
+    def settle_s(self, at_s: float) -> float:
+        """Return how long the cluster may take to settle, which a long back-off extends."""
+        is_long = any(slot.longest_pause_s(at_s) == LONG_PAUSE_S for slot in self.slots)
+        return self.deadlines.settle_s + (LONG_PAUSE_S if is_long else 0.0)
+
     def overdue(self, property_: Property, kind: str, detail: str) -> Violation:
         """Return a violation for work that is undone at the end of the history."""
-        is_open = self.now_s < self.quiet_since_s(self.now_s) + self.deadlines.settle_s
+        is_open = self.now_s < self.quiet_since_s(self.now_s) + self.settle_s(self.now_s)
         return Violation(property_, kind, self.now_s, detail, is_open)
 
     def fitting_hosts(self, slot: Slot, at_s: float, avoid: Collection[str] = ()) -> list[str]:
@@ -251,11 +315,15 @@ class Cluster:
         """Return whether a drain can certainly move a slot, with its application if colocated."""
         if not self.is_colocated(slot):
             return bool(self.fitting_hosts(slot, at_s, slot.failed_hosts))
+        return bool(self.new_homes(slot, at_s))
+
+    def new_homes(self, slot: Slot, at_s: float) -> list[str]:
+        """Return the hosts to which the colocated application of a slot can move as a whole."""
         members = self.members(slot.application)
         alive = [each for each in members if each.alive(at_s)]
-        needed = [each for each in members if each in alive or each.rule.start_sequence > 0]
+        needed = [each for each in members if each in (slot, *alive) or each.rule.start_sequence > 0]
         is_held = any(each.disabled.possibly_set(at_s) for each in alive)
-        return not is_held and bool(self._hosts_for(needed, at_s))
+        return [] if is_held else self._hosts_for(needed, at_s)
 
     def is_colocated(self, slot: Slot) -> bool:
         distribution = self.configuration.applications[slot.application].distribution
@@ -402,7 +470,6 @@ class Cluster:
                 slot.disabled.sets.append(write)
             case Action.ENABLE:
                 slot.disabled.clears.append(write)
-                slot.stopped.clears.append(write.uncertain())  # it also lifts an operator's stop
             case Action.END_CLUSTER if not slot.is_automatic:
                 slot.stopped.sets.append(write.uncertain())
 

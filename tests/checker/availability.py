@@ -1,0 +1,133 @@
+"""Checks the promise that a service comes back without an operator.
+
+If a service is wanted, a quorum exists, and the service can work on an allowed host, then exactly
+one copy works within a bounded time. This also holds while a host stays off or sick.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+
+from supvisors.model import ConciliationStrategy
+from tests.checker.causes import Causes, stops_application
+from tests.checker.convergence import is_held_up
+from tests.checker.failures import RESTARTING, conciliations
+from tests.checker.health import HEALTH_RESTART_WINDOW_S
+from tests.checker.history import Ending, FaultKind, Origin, Run
+from tests.checker.report import Exemption, Property, Report, Violation
+from tests.checker.slots import Cluster, Slot
+
+
+def check_availability(cluster: Cluster, causes: Causes, report: Report) -> None:
+    """Check every service in every period in which nothing new happens to the cluster."""
+    for start_s, end_s in _steady_periods(cluster):
+        moments_s = sorted({start_s, end_s, *_changes_s(cluster, start_s, end_s)})
+        for slot in cluster.slots:
+            if not slot.rule.wait_exit and cluster.strategies(slot, end_s) <= set(RESTARTING):
+                _check_service(cluster, causes, slot, moments_s, report)
+
+
+def _steady_periods(cluster: Cluster) -> Iterator[tuple[float, float]]:
+    """Yield the periods between injected events in which a quorum of hosts is up and in contact."""
+    history = cluster.history
+    events_s = {0.0, cluster.now_s}
+    events_s.update(command.issued_s for command in history.commands)
+    events_s.update(change.at_s for change in history.rules_changes)
+    events_s.update(run.start_s for run in history.runs if run.origin is not Origin.AGENT)
+    for periods in (history.faults, history.breakdowns, history.installations):
+        events_s.update(at_s for each in periods for at_s in (each.start_s, each.end_s))
+    for start_s, end_s in pairwise(sorted(at_s for at_s in events_s if at_s <= cluster.now_s)):
+        faults = [fault for fault in history.faults if fault.start_s <= start_s < fault.end_s]
+        voters = history.voters_at(start_s)
+        up = set(voters).difference(*(fault.hosts for fault in faults))
+        if (
+            (end_s == cluster.now_s or end_s - start_s > cluster.deadlines.settle_s)
+            and all(fault.kind is FaultKind.HOST_DOWN for fault in faults)
+            and len(up) >= cluster.configuration.quorum_of(voters)
+        ):
+            yield start_s, end_s
+
+
+def _changes_s(cluster: Cluster, start_s: float, end_s: float) -> Iterator[float]:
+    for run in cluster.history.runs:
+        times_s = [run.start_s, run.running_s, run.passed_s, run.stopping_s, run.end_s]
+        times_s += [at_s for lapse in run.lapses for at_s in (lapse.start_s, lapse.end_s)]
+        yield from (at_s for at_s in times_s if start_s < at_s < end_s)
+
+
+def _check_service(
+    cluster: Cluster, causes: Causes, slot: Slot, moments_s: list[float], report: Report
+) -> None:
+    since_s = moments_s[0]
+    for at_s, next_s in pairwise(moments_s):
+        copies = [run for run in slot.alive(at_s) if _works(cluster, slot, run, at_s)]
+        is_owed = len(copies) != 1 and _is_owed(cluster, causes, slot, at_s)
+        hosts = _usable_hosts(cluster, slot, at_s) if is_owed else []
+        if not hosts:
+            since_s = next_s
+            continue
+        due_s = since_s + _bound_s(cluster, slot, hosts, at_s)
+        if next_s > due_s or next_s == cluster.now_s:
+            detail = f"{len(copies)} copies of {slot} have worked since {since_s:.2f} s"
+            detail += f", although it can work on {', '.join(hosts)}"
+            kind = "several-copies" if copies else "down"
+            violation = Violation(
+                Property.AVAILABILITY, kind, min(due_s, next_s), detail, is_open=next_s <= due_s
+            )
+            report.add(violation, _exemption(slot, at_s))
+            return
+
+
+def _works(cluster: Cluster, slot: Slot, run: Run, at_s: float) -> bool:
+    return (
+        slot.ready_s(run) <= at_s < run.stopping_s
+        and not any(lapse.start_s <= at_s < lapse.end_s for lapse in run.lapses)
+        and run.host not in cluster.sick_hosts(slot, at_s)
+    )
+
+
+def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+    """Return whether a service is wanted, and nothing that takes precedence applies to it."""
+    if not slot.stopped.certainly_cleared(at_s) or slot.disabled.possibly_set(at_s):
+        return False
+    alive = slot.alive(at_s)
+    if len(alive) > 1:
+        return cluster.resolves_by_default(slot, alive)
+    for run in [] if alive else cluster.last_runs(slot, at_s):
+        final = {ConciliationStrategy.STOP} & conciliations(cluster, slot, run)
+        if run.ending is Ending.COMPLETED or (run.ending is Ending.STOPPED_BY_AGENT and final):
+            return False
+        if stops_application(slot) and run.has_failed and slot.ready_s(run) > run.end_s:
+            return False
+    return not cluster.may_be_given_up(slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
+
+
+def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:
+    """Return the allowed hosts on which a service can work."""
+    sick = cluster.sick_hosts(slot, at_s)
+    hosts = cluster.fitting_hosts(slot, at_s, sick)
+    if not (sick and cluster.is_colocated(slot)):
+        return hosts
+    members = cluster.members(slot.application)
+    if not slot.rule.required:  # its application does not move for it
+        return hosts if any(each.alive(at_s) for each in members if each is not slot) else []
+    sick = sick.union(*(cluster.sick_hosts(each, at_s) for each in members if each.rule.required))
+    return [host for host in cluster.new_homes(slot, at_s) if host not in sick]
+
+
+def _bound_s(cluster: Cluster, slot: Slot, hosts: list[str], at_s: float) -> float:
+    """Return how long the cluster may take. It can find a sick host only by trying that host."""
+    bound_s = cluster.settle_s(at_s)
+    bound_s += cluster.deadlines.sick_host_s * len(cluster.sick_hosts(slot, at_s))
+    # A check that has failed on every host may be wrong, so the cluster tries only rarely.
+    unhealthy = {run.host for run in slot.runs if run.health_restarts and run.start_s <= at_s}
+    return bound_s + (HEALTH_RESTART_WINDOW_S if unhealthy.issuperset(hosts) else 0.0)
+
+
+def _exemption(slot: Slot, at_s: float) -> Exemption | None:
+    last = slot.last_ended(at_s)
+    if last is not None and last.ending is Ending.UNFINISHED_UPDATE and not slot.alive(at_s):
+        return Exemption.UNFINISHED_UPDATE
+    request = slot.stopped.certainly_cleared(at_s)
+    return request.exemption if request else None
