@@ -9,6 +9,7 @@ from tests.checker.check import check
 from tests.checker.history import (
     NEVER,
     Action,
+    Breakdown,
     Command,
     Configuration,
     Ending,
@@ -94,6 +95,10 @@ class Builder:
     def fault(self, kind: FaultKind, host: str, start_s: float, end_s: float) -> None:
         """Add a fault of one host."""
         self.history.faults.append(Fault(kind, (host,), start_s, end_s))
+
+    def break_down(self, program: str, *hosts: str, start_s: float = 0, end_s: float = NEVER) -> None:
+        """Add a period in which a program cannot work on some hosts, by default on any."""
+        self.history.breakdowns.append(Breakdown(program, hosts or HOSTS, start_s, end_s))
 
     def declare_lost(self, host: str, at_s: float) -> None:
         """Add a master's declaration that a host is lost."""

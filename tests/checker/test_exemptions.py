@@ -6,6 +6,7 @@ from typing import Final
 
 import pytest
 
+from supvisors.model import ConciliationStrategy
 from tests.checker.builder import Builder, rule
 from tests.checker.history import Action, Ending, FaultKind, Origin
 from tests.checker.report import Exemption
@@ -46,7 +47,7 @@ def test_self_fencing_stop_is_allowed_only_with_a_self_fence_rule_and_a_fault() 
 
 
 def replaced(kind: FaultKind, *, is_declared: bool, start_s: float = 106) -> Builder:
-    history = Builder({DB: rule()})
+    history = Builder({DB: rule()}, conciliation=ConciliationStrategy.USER)
     history.run(DB, "alpha", 1)
     history.fault(kind, "alpha", 100, 120)
     if is_declared:

@@ -25,6 +25,7 @@ def test_later_sequence_waits_until_a_program_is_ready_or_late(
     run = history.run(DB, "alpha", 1)
     run.passed_s = passed_s
     run.late_s = late_s
+    history.break_down(DB, end_s=passed_s)
     history.run(WEB, "beta", 25)
     assert history.violations() == expected
 
@@ -36,7 +37,7 @@ def test_later_sequence_waits_until_a_program_is_ready_or_late(
         (10, 11, set()),
         (10, 9, {"order/requires"}),
         (10, 40, {"order/requires"}),
-        (10, NEVER, {"convergence/still-blocked"}),
+        (10, NEVER, {"convergence/still-blocked", "availability/down"}),
         (NEVER, NEVER, set()),
     ],
 )
@@ -47,6 +48,7 @@ def test_program_starts_when_its_entry_is_met_and_only_then(
     run = history.run(DB, "alpha", 1)
     run.passed_s = passed_s
     run.lapses.append(Interval(30, 50))
+    history.break_down(DB, end_s=passed_s)
     if start_s < NEVER:
         history.run("mail:queue", "beta", start_s)
     assert history.violations() == expected

@@ -9,12 +9,13 @@ import pytest
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
 from tests.checker.builder import HOSTS, Builder, rule
 from tests.checker.check import check
-from tests.checker.history import Action, Ending, FaultKind, Origin, Result
+from tests.checker.history import NEVER, Action, Ending, FaultKind, Origin, Result, RulesChange
 
 DB: Final = "shop:db"
 WEB: Final = "shop:web"
 JOB: Final = "shop:migrate"
 STOPPED: Final = Ending.STOPPED_BY_AGENT
+DOWN: Final = "availability/down"
 INIT_JOB: Final = rule(1, "CONTINUE", required=True, wait_exit=True)
 
 
@@ -59,11 +60,36 @@ def test_program_with_strategy_continue_must_wait_for_its_lost_host(
     assert len(history.violations()) == violations
 
 
-@pytest.mark.parametrize(("restarts", "violations"), [(5, set()), (6, {"cause/restart-limit"})])
-def test_crashing_program_is_restarted_five_times(restarts: int, violations: set[str]) -> None:
-    history = Builder({DB: rule()})
-    for number in range(restarts + 1):
-        history.run(DB, "alpha", 10 * number + 1, 10 * number + 10, Ending.CRASHED)
+def crash_loop(pauses_s: list[float], **options: int) -> Builder:
+    """Return a history in which a service crashes a few times, with a pause after each crash."""
+    history = Builder({DB: rule(**options)})
+    start_s = 1.0
+    for pause_s in pauses_s:
+        history.run(DB, "alpha", start_s, start_s + 5, Ending.CRASHED)
+        start_s += 5 + pause_s
+    history.run(DB, "alpha", start_s)
+    return history
+
+
+@pytest.mark.parametrize(("last_s", "violations"), [(30, set()), (16, {"cause/back-off"})])
+def test_retry_must_wait_for_the_back_off(last_s: float, violations: set[str]) -> None:
+    assert crash_loop([0.1, 1, 2, 4, 8, 16, 30, last_s]).violations() == violations
+
+
+@pytest.mark.parametrize(("limit", "violations"), [(3, set()), (2, {"cause/restart-limit"})])
+def test_retry_must_respect_the_restart_limit(limit: int, violations: set[str]) -> None:
+    assert crash_loop([0.1, 1, 2], restart_limit=limit).violations() == violations
+
+
+@pytest.mark.parametrize(("stop_s", "violations"), [(0, set()), (200, {"cause/stop"})])
+def test_new_rules_must_not_apply_to_an_old_failure(stop_s: float, violations: set[str]) -> None:
+    history = Builder({DB: rule(1, "CONTINUE"), WEB: rule()})
+    history.run(DB, "alpha", 1, 50, Ending.CRASHED)
+    history.history.rules_changes.append(RulesChange(199, {DB: rule(1, "RESTART_APPLICATION")}))
+    if stop_s:
+        history.run(WEB, "alpha", 1, stop_s + 1, STOPPED)
+    history.run(WEB, "alpha", stop_s + 2)
+    history.run(DB, "alpha", 202)
     assert history.violations() == violations
 
 
@@ -132,7 +158,7 @@ def test_replicas_are_no_duplicates_and_each_host_needs_one() -> None:
     history = Builder({DB: rule(single=False)})
     history.run(DB, "alpha", 1)
     history.run(DB, "beta", 1)
-    assert history.violations() == {"convergence/never-started"}
+    assert history.violations() == {"convergence/never-started", DOWN}
     history.run(DB, "gamma", 1)
     assert history.violations() == set()
 
@@ -287,7 +313,7 @@ def test_accepted_restart_command_must_finish(is_stopped: bool, violation: str) 
         history.run(DB, "alpha", 1, 51.5, STOPPED)
     else:
         history.run(DB, "alpha", 1)
-    assert history.violations() == {violation}
+    assert history.violations() == ({violation, DOWN} if is_stopped else {violation})
 
 
 @pytest.mark.parametrize(
@@ -334,7 +360,7 @@ def test_application_counts_as_started_once_its_required_programs_have_started(
 @pytest.mark.parametrize(
     ("strategy", "back_s", "violations"),
     [
-        ("RESTART_PROCESS", float("inf"), {"convergence/not-failed-over"}),
+        ("RESTART_PROCESS", float("inf"), {"convergence/not-failed-over", DOWN}),
         ("CONTINUE", float("inf"), set()),
         ("CONTINUE", 200, {"convergence/not-failed-over"}),
     ],
@@ -349,7 +375,7 @@ def test_program_of_a_lost_host_runs_again(
 
 
 @pytest.mark.parametrize(
-    ("loading", "violations"), [(40, {"convergence/never-started"}), (41, set())]
+    ("loading", "violations"), [(40, {"convergence/never-started", DOWN}), (41, set())]
 )
 def test_program_is_required_to_run_only_if_a_host_has_capacity_for_it(
     loading: int, violations: set[str]
@@ -381,7 +407,7 @@ def test_program_starts_again_after_an_update() -> None:
 
 
 def test_missing_start_is_pending_until_the_deadline_and_a_late_start_is_a_violation() -> None:
-    history = Builder({DB: rule()})
+    history = Builder({DB: rule(1, "CONTINUE")})
     history.fault(FaultKind.AGENT_DOWN, "alpha", 0, 100)
     settle_s = history.history.configuration.deadlines.settle_s
     for now_s, is_open in ((99 + settle_s, True), (101 + settle_s, False)):
@@ -389,6 +415,67 @@ def test_missing_start_is_pending_until_the_deadline_and_a_late_start_is_a_viola
         assert violation.is_open is is_open
     history.run(DB, "alpha", 101 + settle_s)
     assert history.violations() == {"convergence/unsettled"}
+
+
+# --- availability -----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("moved_s", "violations"), [(101, set()), (601, {DOWN})])
+def test_service_must_move_while_its_host_is_shut_down(moved_s: float, violations: set[str]) -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1, 100, Ending.SHUT_DOWN)
+    history.take_down("alpha", 100, 600, Ending.SHUT_DOWN)
+    history.run(DB, "beta", moved_s)
+    assert history.violations() == violations
+
+
+def test_service_may_stay_down_without_a_quorum() -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100, 600)
+    history.take_down("beta", 100, 600)
+    history.run(DB, "beta", 605)
+    assert history.violations() == set()
+
+
+@pytest.mark.parametrize(("sick", "violations"), [(("alpha",), {DOWN}), (HOSTS, set())])
+def test_service_must_leave_a_sick_host_if_it_can_work_elsewhere(
+    sick: tuple[str, ...], violations: set[str]
+) -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1)  # `autorestart` continues this run
+    history.break_down(DB, *sick, start_s=100)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(("limit", "violations"), [(None, {DOWN}), (5, set())])
+def test_service_must_return_after_an_outage_unless_it_has_a_restart_limit(
+    limit: int | None, violations: set[str]
+) -> None:
+    history = Builder({DB: rule(restart_limit=limit)})
+    history.break_down(DB, end_s=200)
+    for number in range(6):
+        history.run(DB, "alpha", 20 * number + 1, 20 * number + 3, Ending.CRASHED)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(
+    ("old_s", "new_s", "violations"),
+    [
+        (122, NEVER, set()),
+        (NEVER, 160, {"cause/stop"}),
+        (NEVER, NEVER, {"availability/several-copies", "one-copy/unresolved"}),
+    ],
+)
+def test_replaced_copy_must_stop_when_its_host_returns(
+    old_s: float, new_s: float, violations: set[str]
+) -> None:
+    history = Builder({DB: rule()})
+    history.fault(FaultKind.UNREACHABLE, "alpha", 100, 120)
+    history.declare_lost("alpha", 105)
+    for host, start_s, end_s in (("alpha", 1, old_s), ("beta", 106, new_s)):
+        history.run(DB, host, start_s, end_s, STOPPED if end_s < NEVER else None)
+    assert history.violations() == violations
 
 
 # --- restarts of a whole application ----------------------------------------------------------
@@ -529,7 +616,7 @@ def test_application_starts_again_when_the_partitioned_host_that_stopped_it_retu
     history.fault(FaultKind.UNREACHABLE, "alpha", 100, 120)
     history.declare_lost("alpha", 105)
     history.run(WEB, "beta", 1, 107, STOPPED)
-    assert history.violations() == {"convergence/not-restarted"}
+    assert history.violations() == {"convergence/not-restarted", DOWN}
     history.run(WEB, "beta", 125)
     assert history.violations() == set()
 
@@ -570,9 +657,19 @@ def test_drain_does_not_stop_a_program_that_has_no_other_host() -> None:
     assert history.violations() == {"cause/stop"}
 
 
+def test_enable_does_not_end_a_stop() -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.STOP, 40, DB)
+    history.run(DB, "alpha", 1, 41.5, STOPPED)
+    history.command(Action.ENABLE, 50, DB)
+    history.run(DB, "alpha", 50.1)
+    assert "stop-holds/started" in history.violations()
+
+
 def test_enable_does_not_repeat_a_job() -> None:
     history = Builder({JOB: INIT_JOB})
     history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    history.command(Action.DISABLE, 40, JOB)
     history.command(Action.ENABLE, 50, JOB)
     history.run(JOB, "alpha", 50.1, 55, Ending.COMPLETED)
     assert history.violations() == {"job-once/repeated"}

@@ -181,7 +181,7 @@ def _facts_in_table(slot: Slot, host: str) -> set[str]:
 def _of_conflicts(
     views: Mapping[str, ClusterView], truth: list[str], workload: Workload
 ) -> list[str]:
-    waits = workload.policy.conciliation is ConciliationStrategy.USER
+    waits = workload.policy.conciliation in (None, ConciliationStrategy.USER)
     if truth and not waits:
         return [f"{', '.join(truth)} in conflict"]
     state = SupvisorsState.CONCILIATION if truth else SupvisorsState.OPERATION

@@ -18,7 +18,7 @@ from tests.sim.workload import FIRST_FULL_SEED
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")
 SERVERS: Final = ("n1", "n2", "n3")
-FinalEvent = Literal["", "command", "crash", "host loss"]
+FinalEvent = Literal["", "command", "crash", "host loss", "shutdown", "sick host", "outage"]
 FIRST_FAULT_S: Final = 8.0
 #: The checker considers a cluster calm a little sooner than this after a boot or a fault.
 CALM_S: Final = 30.0
@@ -31,7 +31,7 @@ class Fault:
     """One planned fault.
 
     Attributes:
-        who: the affected addresses.
+        who: the affected addresses. For a breakdown, the program comes first.
         for_s: how long the fault lasts, or the delay until a killed process is started again.
         value: a further parameter, depending on the kind.
     """
@@ -61,6 +61,8 @@ class Plan:
         core: the directors of a mesh that vote; empty if all do.
         has_incidents: programs crash and change only by planned faults, and commands are rare.
         final_event: happens after the cluster has settled, to show that it still works.
+        is_absence_orderly: `absent` is shut down in order, instead of losing its power.
+        has_late_return: a host that stays down boots again, once the others have settled.
     """
 
     gentle: bool
@@ -76,6 +78,8 @@ class Plan:
     has_incidents: bool = False
     final_event: FinalEvent = ""
     core: tuple[str, ...] = ()
+    is_absence_orderly: bool = False
+    has_late_return: bool = False
 
     @property
     def fences(self) -> bool:

@@ -154,11 +154,13 @@ class Checks:
         if rule.readiness and not run.has_passed:
             supervisord.record_check(key, self._readiness(rule.readiness, process))
         if rule.liveness and run.health is not HealthState.WAITING:
-            self._count_failure(process, is_excused=agent.core.has_unmet_requires(name))
+            hangs = self._hangs(process) or "hangs" in host.symptoms.get(key, ())
+            is_counted = hangs and not agent.core.has_unmet_requires(name)
+            process.failures = process.failures + 1 if is_counted else 0
             if process.failures >= rule.liveness.failures:
                 supervisord.record_check(key, CheckOutcome.FAILED)
                 supervisord.restart_unhealthy(key)
-            elif not self._hangs(process):
+            elif not hangs:
                 supervisord.record_check(key, CheckOutcome.RECOVERED)
         self._note_changes(process, run, has_changed=supervisord.runs.run(name) != run)
 
@@ -171,9 +173,6 @@ class Checks:
 
     def _hangs(self, process: _Process) -> bool:
         return process.hangs_s <= self._scheduler.now_s < process.recovers_s
-
-    def _count_failure(self, process: _Process, *, is_excused: bool) -> None:
-        process.failures = process.failures + 1 if self._hangs(process) and not is_excused else 0
 
     def _note_changes(self, process: _Process, run: Run, *, has_changed: bool) -> None:
         now_s = self._scheduler.now_s

@@ -85,7 +85,7 @@ from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.storage import Disk
 from tests.sim.supervisord import PluginFiles, Supervisord
-from tests.sim.workload import PLAIN, Workload
+from tests.sim.workload import PLAIN, Key, Workload
 
 WALL_BEGIN_S: Final = 1_700_000_000.0
 #: The plugin's watchdog replaces an agent that sent no heartbeat for three TICK_5 events.
@@ -281,8 +281,8 @@ class Agent:
             ),
             incarnation=boot,
             digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
-            rules=setting.workload.rules,
-            parse_rules=lambda _record: setting.workload.rules,  # only the digest ever changes
+            rules=setting.workload.rules_of(host.rules_file),
+            parse_rules=lambda record: setting.workload.rules_of(record.digest),
             probe_secret=host.secret,
         )
         self.pause = Pause(host.rng, host.scheduler)
@@ -568,6 +568,7 @@ class Host:
         has_power: the machine is on, with or without a supervisord.
         rules_file: the contents of its rules file, represented by their digest.
         stored_rules: the rules that its agent has saved.
+        symptoms: how each program fails that cannot work on this host at the moment.
     """
 
     cluster: tuple[str, ...] = ()
@@ -611,6 +612,7 @@ class Host:
         self.ip = setting.ip
         self.hardware = setting.ip.replace(".", ":")
         self.rules_file = ""
+        self.symptoms: dict[Key, list[str]] = {}
         self.stored_rules = NO_STORED_RULES
         self._up_s = float(rng.randrange(10, 100_000))
         self._cursor: tuple[str, int] | None = None
@@ -704,6 +706,7 @@ class Host:
                 boot=self._identity(),
                 workload=self.setting.workload,
                 files=self.plugin_files,
+                symptoms=self.symptoms,
                 is_connected=lambda: self.agent is not None and self.agent.connected,
                 orphans=orphans,
                 recorder=self.recorder,

@@ -321,13 +321,13 @@ class Operators:
 
 @dataclass(frozen=True)
 class _RulesFile:
-    """The rules file of a host. Its text stands for its digest, and the rules never change."""
+    """The rules file of a host. Its text stands for its digest."""
 
     host: Host
 
     def check(self, text: bytes, file: str) -> CheckedRules:
         record = RulesRecord(digest=text.decode(), file=file)
-        return CheckedRules(record, self.host.setting.workload.rules, "", [], [])
+        return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
 
     def check_local_file(self) -> CheckedRules:
         return self.check(self.host.rules_file.encode(), "rules.xml")

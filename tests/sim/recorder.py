@@ -45,6 +45,10 @@ class HostRecorder:
         self.end(FaultKind.HOST_DOWN, FaultKind.ORPHANED, FaultKind.UNREACHABLE)
         self.begin(FaultKind.AGENT_DOWN)
 
+    def shutting_down(self) -> None:
+        """Record that an orderly shutdown has begun."""
+        self._runs.shutting_down()
+
     def exited(self, ending: Ending) -> None:
         """Record that nothing runs on the host any more."""
         self._runs.exited(self._scheduler.now_s, ending)

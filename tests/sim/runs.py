@@ -149,6 +149,7 @@ def describe(history: History) -> Iterator[str]:
             + "each " * (not rule.single)
             + "readiness " * bool(rule.readiness)
             + "liveness " * bool(rule.liveness)
+            + f"restart_limit {rule.restart_limit} " * (rule.restart_limit is not None)
             + "".join(f"requires {entry} " for entry in rule.requires)
         )
         yield (
@@ -164,6 +165,12 @@ def describe(history: History) -> Iterator[str]:
 def _events(history: History) -> Iterator[tuple[float, str]]:
     for fault in history.faults:
         yield fault.start_s, f"FAULT {fault.kind.name} {' '.join(fault.hosts)} to {fault.end_s:.2f}"
+    for broken in history.breakdowns:
+        hosts = " ".join(broken.hosts)
+        yield broken.start_s, f"BREAKDOWN {broken.program} on {hosts} to {broken.end_s:.2f}"
+    for change in history.rules_changes:
+        for name, rule in change.programs.items():
+            yield change.at_s, f"RULES {name} {rule.running_failure_strategy}"
     for at_s, offset_s in history.clock_offsets:
         yield at_s, f"CLOCK offset {offset_s:.1f} s"
     for at_s, names in history.director_changes:

@@ -13,8 +13,9 @@ from typing import Final
 
 from supvisors.core import Core, PeerLimits
 from supvisors.model import ApplicationRule, Distribution, ProcessRule, RunningFailureStrategy
-from tests.checker.history import Action, application_of
+from tests.checker.history import NEVER, Action, application_of
 from tests.sim.faults import NAMES, Fault, Plan
+from tests.sim.health import LIVENESS
 from tests.sim.operators import ALL
 from tests.sim.workload import Program, Workload
 from tests.sim.world import World
@@ -31,6 +32,7 @@ class Scenario:
         colocated: the applications that must stay on one host.
         commands: each with its time, its host and its target. They all wait for their result.
         absent: a host that stays down once the faults have ended.
+        is_absence_orderly, edited_rules: as in `Plan` and in `Workload`.
     """
 
     rules: Mapping[str, ProcessRule]
@@ -42,16 +44,18 @@ class Scenario:
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     hosts: int = 3
     absent: str = ""
+    is_absence_orderly: bool = False
+    edited_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
 
     def world(self, make_core: type[Core] = Core) -> World:
         """Return the simulation, ready to run."""
         names = NAMES[: self.hosts]
-        heal_s = 1.0 + max(
-            [*(f.at_s + f.for_s for f in self.faults), *(c[0] for c in self.commands)]
-        )
+        times_s = [at_s for f in self.faults for at_s in (f.at_s, f.at_s + f.for_s) if at_s < NEVER]
+        heal_s = 1.0 + max([*times_s, *(command[0] for command in self.commands)])
         lists = dict.fromkeys(names, names)
         starts_s = dict.fromkeys(names, 0.0)
         plan = Plan(False, lists, starts_s, PeerLimits(), self.faults, heal_s, self.absent)
+        plan = replace(plan, is_absence_orderly=self.is_absence_orderly)
         applications = dict.fromkeys(map(application_of, self.rules))
         workload = Workload(
             programs={
@@ -59,6 +63,7 @@ class Scenario:
                 for name in self.rules
             },
             process_rules=self.rules,
+            edited_rules=self.edited_rules,
             application_rules={name: self._application_rule(name) for name in applications},
         )
         world = World(1, make_core=make_core, plans=lambda _rng: plan, workload=workload)
@@ -156,7 +161,7 @@ SCENARIOS: Final = {
         ),
     ),
     "new-master-forgets-the-restart-limit": Scenario(
-        rules={"shop:web": _service("gamma")},
+        rules={"shop:web": replace(_service("gamma"), restart_limit=5)},
         programs={"shop:web": replace(_JOB, success=0.0)},
         faults=(Fault(50.0, "restart agent", ("alpha",), 30.0),),
     ),
@@ -263,5 +268,42 @@ SCENARIOS: Final = {
             Fault(50.0, "lose power", ("alpha",), 50.0),
             Fault(50.0, "lose power", ("beta",), 5.0),
         ),
+    ),
+    "service-leaves-a-host-that-is-shut-down": Scenario(
+        rules={"shop:db": _service("gamma", "beta")},
+        faults=(Fault(30.0, "shut down", ("gamma",), 5.0),),
+        absent="gamma",
+        is_absence_orderly=True,
+    ),
+    "service-returns-after-an-outage": Scenario(
+        rules={"shop:worker": _service("gamma", "beta")},
+        faults=(Fault(30.0, "crashes soon", ("shop:worker", "gamma", "beta"), 120.0),),
+    ),
+    "service-with-autorestart-leaves-a-sick-host": Scenario(
+        rules={"shop:web": _service("gamma", "beta")},
+        programs={"shop:web": Program(autorestart="always")},
+        faults=(Fault(30.0, "crashes soon", ("shop:web", "gamma"), NEVER),),
+    ),
+    "unhealthy-service-leaves-a-sick-host": Scenario(
+        rules={"shop:web": replace(_service("gamma", "beta"), liveness=LIVENESS)},
+        faults=(Fault(30.0, "hangs", ("shop:web", "gamma"), NEVER),),
+    ),
+    "replaced-copy-is-stopped-after-a-pause": Scenario(
+        rules={"shop:web": _service("gamma", "beta")},
+        faults=(Fault(30.0, "freeze host", ("gamma",), 10.0),),
+    ),
+    "stop-holds-during-the-back-off": Scenario(
+        rules={"shop:web": _service("gamma")},
+        faults=(Fault(30.0, "cannot start", ("shop:web", "gamma"), 120.0),),
+        commands=((100.0, "alpha", Action.STOP, "shop:web"),),
+    ),
+    "new-rules-do-not-act-on-an-old-failure": Scenario(
+        rules={"shop:db": _pinned("gamma"), "shop:web": _service("beta")},
+        faults=(Fault(30.0, "crash", ("gamma", "shop:db")),),
+        edited_rules={
+            "shop:db": replace(
+                _pinned("gamma"), running_failure_strategy=RunningFailureStrategy.RESTART_APPLICATION
+            )
+        },
     ),
 }

@@ -7,7 +7,7 @@ expected state is not computed by the code under test.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
@@ -78,6 +78,7 @@ class Supervisord:
         boot: identifies this incarnation.
         workload: its programs.
         files: the host's disk.
+        symptoms: the kinds of the active breakdowns of each program, which the caller updates.
         is_connected: returns whether an agent is connected.
         orphans: the runs in the PID table of a supervisord that died, by namespec.
         recorder: records what really happens.
@@ -95,6 +96,7 @@ class Supervisord:
         boot: str,
         workload: Workload,
         files: PluginFiles,
+        symptoms: Mapping[Key, Collection[str]],
         is_connected: Callable[[], bool],
         orphans: dict[str, Run],
         recorder: HostRecorder,
@@ -122,6 +124,7 @@ class Supervisord:
         self._schedule = schedule
         self._workload = workload
         self._files = files
+        self._symptoms = symptoms
         self._recorder = recorder
         self._wall_ns = wall_ns
         self._on_record = on_record
@@ -337,7 +340,8 @@ class Supervisord:
     def _spawn(self, key: Key) -> None:
         self._next_pid += 1
         self.change(key, S.STARTING, pid=self._next_pid)
-        if self._rng.random() >= self._workload.program(key).start_failures:
+        is_lucky = self._rng.random() >= self._workload.program(key).start_failures
+        if is_lucky and "cannot start" not in self._symptoms.get(key, ()):
             self._later(key, STARTSECS_S, lambda: self._runs(key))
         else:
             self._later(key, self._rng.uniform(0.05, 0.9), lambda: self._back_off(key))
@@ -349,7 +353,9 @@ class Supervisord:
 
     def _schedule_exit(self, key: Key) -> None:
         program = self._workload.program(key)
-        if program.exits:
+        if not {"cannot start", "crashes soon"}.isdisjoint(self._symptoms.get(key, ())):
+            self._later(key, self._rng.uniform(0.1, 3.0), partial(self._end, key, expected=False))
+        elif program.exits:
             expected = self._rng.random() < program.success
             runtime_s = self._rng.uniform(*program.runtime_s)
             self._later(key, runtime_s, lambda: self._end(key, expected=expected))
@@ -481,12 +487,20 @@ class Supervisord:
         assert self.leaving is None, "it leaves once"
         self.leaving = mode
         self._append(self.tap.leaving(mode), self._infos())
+        if mode == "shutdown":
+            self._recorder.shutting_down()
         for key in sorted(self._programs):
             if mode == "reload":
                 self._stop(key, BY_RELOAD, Ending.UPDATED)
+            elif self._exits_on_shutdown(key):
+                self._end(key, expected=self._rng.random() < 0.5)
             else:
                 self._stop(key, BY_SHUTDOWN, Ending.SHUT_DOWN)
         self._publish_reports()
+
+    def _exits_on_shutdown(self, key: Key) -> bool:
+        share = self._workload.exits_on_shutdown
+        return share > 0 and self.tap.known[key].state is S.RUNNING and self._rng.random() < share
 
     def save_ended_runs(self) -> None:
         """Write the file that the plugin writes at the end of an orderly shutdown."""

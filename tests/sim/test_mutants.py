@@ -47,8 +47,8 @@ MUTANTS: Final = {
         "cause/start",
         ("star", 1),
     ),
-    "has-no-restart-limit": Mutant(
-        mutants.with_slots(mutants.forget_restart_attempts), "cause/restart-limit", ("star", 7)
+    "has-no-back-off": Mutant(
+        mutants.with_slots(mutants.forget_restart_attempts), "cause/back-off", ("star", 7)
     ),
     "stops-a-program-unasked": Mutant(mutants.stopping("office:desk"), "cause/stop", ("mesh", 6)),
     "stops-an-unmanaged-program": Mutant(
@@ -232,8 +232,33 @@ SCRIPTED_MUTANTS: Final = {
     ),
     "does-not-restart-after-a-crash": (
         mutants.with_strategy(Strategy.RESTART_PROCESS, Strategy.CONTINUE),
-        "convergence/not-restarted",
+        "availability/down",
         Scenario(rules={"shop:db": rule("gamma")}, faults=(CRASH_OF_DB,)),
+    ),
+    "gives-up-after-five-restarts": (
+        mutants.with_rules(lambda rule: replace(rule, restart_limit=5)),
+        "availability/down",
+        SCENARIOS["service-returns-after-an-outage"],
+    ),
+    "ignores-the-restart-limit": (
+        mutants.with_rules(lambda rule: replace(rule, restart_limit=None)),
+        "cause/restart-limit",
+        SCENARIOS["new-master-forgets-the-restart-limit"],
+    ),
+    "stays-on-a-sick-host": (
+        mutants.with_slots(mutants.keep_on_previous_host),
+        "availability/down",
+        SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
+    ),
+    "keeps-a-replaced-copy": (
+        mutants.with_policy(conciliation=ConciliationStrategy.USER),
+        "availability/several-copies",
+        SCENARIOS["replaced-copy-is-stopped-after-a-pause"],
+    ),
+    "waits-for-a-host-that-is-shut-down": (
+        mutants.with_slots(mutants.keep_on_previous_host),
+        "availability/down",
+        SCENARIOS["service-leaves-a-host-that-is-shut-down"],
     ),
     "ignores-stop-application": (
         mutants.with_strategy(Strategy.STOP_APPLICATION, Strategy.CONTINUE),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from random import Random
 from typing import Final, Literal
@@ -23,9 +23,13 @@ from tests.core.fixed_rules import FixedRules
 Key = tuple[str, str]
 Autorestart = Literal["never", "unexpected", "always", "random"]
 
-#: The first seed that generates every kind of rule, check, command and fault. Lower seeds keep
+#: The first seed that generates every kind of placement, check and command. Lower seeds keep
 #: their simpler scenarios, because regression tests and mutants replay them.
 FIRST_FULL_SEED: Final = 3000
+#: The first seed that also generates lasting faults, restart limits and changes of the rules.
+FIRST_RECOVERY_SEED: Final = 5000
+#: The digest of the rules file that contains `Workload.edited_rules`.
+EDITED: Final = "edited"
 #: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
 BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
 BASIC_FAILURE_STRATEGIES: Final = tuple(RunningFailureStrategy)[:4]
@@ -81,6 +85,9 @@ class Workload:
         indexes: by namespec, the index of each process whose name uses `process_num`.
         has_patterns: the rules match the applications by pattern instead of by name.
         hangs: the probability that a process begins to fail its liveness check, at each attempt.
+        edited_rules: the process rules that an operator changes once the cluster has settled.
+        exits_on_shutdown: the probability that a program exits by itself when its host shuts down,
+            because systemd sends SIGTERM to all processes of the unit.
     """
 
     programs: Mapping[Key, Program]
@@ -99,12 +106,20 @@ class Workload:
     indexes: Mapping[str, int] = field(default_factory=dict)
     has_patterns: bool = False
     hangs: float = 0.0
+    edited_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
+    exits_on_shutdown: float = 0.0
 
     @cached_property
     def rules(self) -> RuleBook:
         return FixedRules(
             self.process_rules, self.application_rules, has_patterns=self.has_patterns
         )
+
+    def rules_of(self, digest: str) -> RuleBook:
+        """Return the rules in a file. All files but the edited one differ only in their digest."""
+        if digest != EDITED:
+            return self.rules
+        return replace(self, process_rules={**self.process_rules, **self.edited_rules}).rules
 
     @cached_property
     def groups(self) -> Mapping[str, tuple[str, ...]]:

@@ -39,15 +39,25 @@ from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.sim.network_conditions import NetworkConditions
 from tests.sim.operators import Operators
 from tests.sim.placements import give_nodes, with_placements
+from tests.sim.recovery import (
+    breakdown,
+    outage,
+    permanent_breakdowns,
+    with_lasting_faults,
+    with_recovery,
+)
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.supervisord import Supervisord
 from tests.sim.trace import Trace
 from tests.sim.watch import Watch
-from tests.sim.workload import Key, Workload, random_workload
+from tests.sim.workload import EDITED, Key, Workload, random_workload
 
 DEADLINES: Final = recorded.Deadlines(stop_s=20.0, settle_s=90.0)
 #: A run ends only when no managed program has started or ended for this long.
 UNCHANGED_S: Final = 15.0
+#: While the checker reports unfinished work, it is asked again at this interval, up to a limit.
+RECHECK_S: Final = 7.0
+PATIENCE_S: Final = 1500.0
 #: All agents must agree within this time after the last fault or the last `unfence`.
 CONVERGENCE_S: Final = 30.0
 #: The extra time if a host stays down, because the others first wait for it.
@@ -107,12 +117,14 @@ class World:
         self.workload = workload or self._random_workload(seed)
         if self.plan.may_be_silent:  # there is no master without enough agents
             self.workload = replace(self.workload, quorum=None)
+        self.plan = with_lasting_faults(self.plan, self.workload, seed)
         self._only = only
         self._trace = trace
         self.scheduler = Scheduler()
         self.conditions = NetworkConditions(self._rng)
         self.hosts: dict[str, Host] = {}
         self.history = recorded.History(self._configuration())
+        self.history.breakdowns += permanent_breakdowns(self.workload, tuple(self.plan.lists))
         self.reports: list[Report] = []
         self._fences: recorded.Fault | None = None
         self._declared: set[HostLost] = set()
@@ -160,7 +172,7 @@ class World:
         rng = Random(f"site of {seed}")
         workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
         workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
-        return with_health(with_placements(workload, self.plan, seed), seed)
+        return with_recovery(with_health(with_placements(workload, self.plan, seed), seed), seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
@@ -215,21 +227,44 @@ class World:
         self._every(CHECK_PERIOD_S, lambda: self._checks.poll(may_hang=not self.is_healed))
         self._play()
         self._heal()
-        self._converge()
-        self.settle()
+        self._check()
         if conflicts(self.hosts, self.workload):
             self.operators.issue(self._rng.choice(self._live_hosts()), recorded.Action.CONCILIATE)
-            self._converge()
-            self.settle()
-        if self.plan.final_event:
+            self._check()
+        if self.workload.edited_rules:
+            self._change_rules()
+        if self.plan.final_event or self.workload.edited_rules:
             self._inject_final_event()
-            self._converge()
-            self.settle()
+            self._check()
+        if self.plan.absent and self.plan.has_late_return:
+            self._bring_back(self.hosts[self.plan.absent])
+            self._check()
         for host in self.hosts.values():
             if host.agent is not None and is_reconciled(host.agent):
                 check_equivalence(host.agent)
         if names := unexplained(self.hosts, self.workload, self.history):
             raise InvariantError("a warning names each program that is down", ", ".join(names))
+
+    def _check(self) -> None:
+        """Wait for the end of all outages, and check the cluster once it has settled."""
+        ends_s = [each.end_s for each in self.history.breakdowns if each.end_s < recorded.NEVER]
+        self.scheduler.run(max(ends_s, default=0.0))
+        self._converge()
+        self.settle()
+
+    def _change_rules(self) -> None:
+        """Apply the edited rules, and leave time for any stop that they wrongly cause."""
+        host = next(name for name in self._live_hosts() if not self.hosts[name].setting.is_member)
+        change = recorded.RulesChange(self.scheduler.now_s, self.workload.edited_rules)
+        self.history.rules_changes.append(change)
+        self.hosts[host].rules_file = EDITED
+        self.operators.reload_rules(host)
+        self.scheduler.run(self.scheduler.now_s + STEADY_S)
+
+    def _bring_back(self, host: Host) -> None:
+        self.plan = replace(self.plan, absent="")
+        host.abandoned = False
+        self._revive(host)
 
     def _schedule_boots(self) -> None:
         """Prepare the rosters, and schedule the first start of each supervisord."""
@@ -256,27 +291,42 @@ class World:
                 self.inject(Fault(now_s, "crash", (host,)))
             case "host loss":
                 self.abandon(host)
+            case "shutdown":
+                self.abandon(host, is_orderly=True)
+            case "sick host":
+                running = self._programs_on(host)
+                self.inject(
+                    breakdown(self._rng, self.workload, running, [host], now_s, recorded.NEVER)
+                )
+            case "outage":
+                running = self._programs_on(host)
+                self.inject(outage(self._rng, self.workload, running, list(self.hosts), now_s))
 
     def settle(self) -> None:
         """Run until nothing changes and nothing is left to do, or the checker's time is up."""
-        limit_s = self.scheduler.now_s + 2 * DEADLINES.settle_s
+        began_s = self.scheduler.now_s
         while self.workload.has_rules:
             self.scheduler.run(max(self.scheduler.now_s, self._unchanged_until_s()))
-            is_late = self.scheduler.now_s >= limit_s
-            if self.scheduler.now_s < self._unchanged_until_s() and not is_late:
+            waited_s = self.scheduler.now_s - began_s
+            if self.scheduler.now_s < self._unchanged_until_s() and waited_s < DEADLINES.settle_s:
                 continue
             report = check(self.history, self.scheduler.now_s)
-            if is_late or not any(violation.is_open for violation in report.violations):
+            if waited_s >= PATIENCE_S or not any(each.is_open for each in report.violations):
                 self.reports.append(report)
                 return
-            self.scheduler.run(self.scheduler.now_s + UNCHANGED_S)
+            self.scheduler.run(self.scheduler.now_s + RECHECK_S)
 
     def _unchanged_until_s(self) -> float:
         """Return when the cluster will have been calm and unchanged for long enough."""
         calm_s = DEADLINES.recovery_s + 2 * DEADLINES.message_s
         times_s = [at_s + calm_s for f in self.history.faults for at_s in (f.start_s, f.end_s)]
+        # An application with a program that cannot work may never stop changing.
+        lasting = [each for each in self.history.breakdowns if each.end_s == recorded.NEVER]
+        broken = {recorded.application_of(each.program) for each in lasting}
+        times_s += [each.start_s + calm_s for each in lasting]
         for run in self.history.runs:
-            if run.program in self.workload.process_rules:
+            is_managed = run.program in self.workload.process_rules
+            if is_managed and recorded.application_of(run.program) not in broken:
                 group, _, name = run.program.partition(":")
                 is_working = self.workload.program((group, name)).exits and run.ending is None
                 changed_s = self.scheduler.now_s if is_working else run.start_s
@@ -431,6 +481,24 @@ class World:
         group, _, name = self._rng.choice(names or managed).partition(":")
         self.hosts[host].when_awake(lambda supervisord: act(supervisord, (group, name)))
 
+    def _fault_cannot_start(self, fault: Fault) -> None:
+        """Make a program unable to work on some hosts, in the way that the fault names."""
+        program, *names = fault.who
+        group, _, name = program.partition(":")
+        key = group, name
+        now_s = self.scheduler.now_s
+        self.history.breakdowns.append(
+            recorded.Breakdown(program, tuple(names), now_s, now_s + fault.for_s)
+        )
+        for host in (self.hosts[each] for each in names):
+            symptoms = host.symptoms.setdefault(key, [])
+            symptoms.append(fault.kind)
+            self.scheduler.schedule(fault.for_s, partial(symptoms.remove, fault.kind))
+            if fault.kind != "hangs":
+                host.when_awake(lambda supervisord: supervisord.crash(key))
+
+    _fault_crashes_soon = _fault_hangs = _fault_cannot_start
+
     def _fault_crash(self, fault: Fault) -> None:
         self._on_program(fault, Supervisord.crash)
 
@@ -518,7 +586,7 @@ class World:
             if host.address != self.plan.absent:
                 self._revive(host)
         if self.plan.absent:
-            self.abandon(self.plan.absent)
+            self.abandon(self.plan.absent, is_orderly=self.plan.is_absence_orderly)
         if self.plan.fences:
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
             self._await_agents()
@@ -539,11 +607,16 @@ class World:
         ):
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
 
-    def abandon(self, host: str) -> None:
-        """Cut the power of a host for good."""
-        self.plan = replace(self.plan, absent=host)
-        self.hosts[host].abandoned = True
-        self.hosts[host].lose_power()
+    def abandon(self, name: str, *, is_orderly: bool = False) -> None:
+        """Cut the power of a host, or shut it down if possible, and do not start it again."""
+        self.plan = replace(self.plan, absent=name)
+        host = self.hosts[name]
+        host.abandoned = True
+        supervisord = host.supervisord
+        if is_orderly and supervisord and not supervisord.leaving and not supervisord.is_dead:
+            host.stop_supervisord("shutdown", spare_agent=False)
+        else:
+            host.lose_power()
 
     def _revive(self, host: Host) -> None:
         """Start whatever is missing on a host, once any shutdown in progress has finished."""
