@@ -58,6 +58,8 @@ class Tap:
     Attributes:
         runs: the real run tracker. `change` drives it as the plugin does, and begins a local run
             for a process that starts without an admitted command.
+        asks_before_restart: its owner asks the tracker whether an exit is followed by a restart,
+            so `change` must not count that exit again.
     """
 
     address: str
@@ -68,6 +70,7 @@ class Tap:
     wall_ns: Callable[[], int] = field(default=lambda: 0, compare=False)
     is_connected: Callable[[], bool] = field(default=lambda: True, compare=False)
     monotonic_s: Callable[[], float] = field(default=lambda: 0.0, compare=False)
+    asks_before_restart: bool = False
     runs: RunTracker = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -119,7 +122,7 @@ class Tap:
                 name
             ):
                 runs.stop_locally(name)
-            case ProcessState.EXITED:
+            case ProcessState.EXITED if not (info.again and self.asks_before_restart):
                 runs.exited(name, is_expected=info.expected, autorestarts=info.again)
             case ProcessState.FATAL:
                 runs.gave_up(name, info.exit.spawn_error if info.exit else "")

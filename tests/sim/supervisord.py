@@ -110,6 +110,7 @@ class Supervisord:
         self.tap = Tap(
             address, boot, wall_ns=wall_ns, is_connected=is_connected, monotonic_s=monotonic_s
         )
+        self.tap.asks_before_restart = True
         self.runs = self.tap.runs
         self.runs.instruct(files.instructions)
         self.runs.restore(files.ended_runs, files.local_stops)
