@@ -50,22 +50,22 @@ def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
 def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
     """Check that the starts whose only cause is a failure respect the back-off and the limit."""
     attempts = 0
-    tried: set[str] = set()
+    pauses_s: dict[str, float] = {}  # after each failure since the last attempt, by host
     for previous, run in pairwise(slot.runs):
         found = causes.of_start.get(run)
         is_retry = found and previous.has_failed and all(cause.is_retry for cause in found)
         if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
             attempts = 0
-            tried.clear()
+            pauses_s.clear()
         if not is_retry or previous.was_stopped_unhealthy:
             continue
-        if previous.ending is Ending.START_FAILED:
-            tried.add(previous.host)
-            if run.host not in tried:
-                continue  # a failed start moves on at once
-        tried.clear()
+        pauses_s[previous.host] = run.start_s - previous.end_s
+        if previous.ending is Ending.START_FAILED and run.host not in pauses_s:
+            continue  # a whole pass over the hosts is one attempt
+        pause_s = max(pauses_s.values())
+        pauses_s.clear()
         kind = ""
-        if run.start_s - previous.end_s < back_off_s(attempts) * _PAUSE_TOLERANCE:
+        if pause_s < back_off_s(attempts) * _PAUSE_TOLERANCE:
             kind = "back-off"
         if slot.rule.restart_limit is not None and attempts >= slot.rule.restart_limit:
             kind = "restart-limit"
