@@ -130,6 +130,11 @@ class Causes:
         """Return the causes for which a slot may start at a time."""
         return [cause for cause in self.current(slot, at_s) if cause not in self._used]
 
+    def is_retry(self, run: Run) -> bool:
+        """Return whether a run has no other cause than a failure of its own program."""
+        found = self.of_start.get(run, [])
+        return bool(found) and all(cause.is_retry for cause in found)
+
     def application_failures(self, slot: Slot, strategy: RunningFailureStrategy) -> list[Failure]:
         """Return the failures with one strategy in the application of a slot."""
         members = self._cluster.members(slot.application)

@@ -6,6 +6,7 @@ from typing import Final
 
 from supvisors.model import ProcessRule
 from tests.checker.causes import Causes, Kind
+from tests.checker.failures import may_restart
 from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run
 from tests.checker.report import Property, Report, Violation
 from tests.checker.safety import agent_starts, partition
@@ -24,7 +25,7 @@ def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
     for slot in cluster.slots:
         for run in slot.runs:
             _check_drain_waits(cluster, causes, slot, run, report)
-            _check_restart_limit(cluster, slot, run, report)
+            _check_restart_limit(cluster, causes, slot, run, report)
             _check_stop_wins(cluster, slot, run, report)
 
 
@@ -107,8 +108,13 @@ def _is_drained(causes: Causes, slot: Slot, run: Run) -> bool:
     return kinds == {Kind.DRAIN} and not slot.duplicates(run)
 
 
-def _check_restart_limit(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
-    """Check the number of health restarts of a program by one supervisord."""
+def _check_restart_limit(cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report) -> None:
+    """Check the number of health restarts of a program by one supervisord.
+
+    The count of a service begins again with each start that is not a retry.
+    """
+    fresh = (each for each in slot.runs if not causes.is_retry(each) and each.start_s <= run.start_s)
+    resets_s = [each.start_s for each in fresh if may_restart(cluster, slot, each.start_s)]
     for restart in run.health_restarts:
         at_s = restart.start_s
         boots_s = [
@@ -117,7 +123,7 @@ def _check_restart_limit(cluster: Cluster, slot: Slot, run: Run, report: Report)
             for fault in cluster.timeline.faults(kind, run.host)
             if fault.end_s <= at_s
         ]
-        since_s = max([at_s - HEALTH_RESTART_WINDOW_S, *boots_s])
+        since_s = max([at_s - HEALTH_RESTART_WINDOW_S, *boots_s, *resets_s])
         restarts = (r for each in slot.runs if each.host == run.host for r in each.health_restarts)
         if sum(since_s < each.start_s <= at_s for each in restarts) > HEALTH_RESTARTS_MAX:
             detail = f"{run} was restarted by its host beyond the limit"

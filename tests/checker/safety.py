@@ -52,8 +52,7 @@ def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report)
     attempts = 0
     pauses_s: dict[str, float] = {}  # after each failure since the last attempt, by host
     for previous, run in pairwise(slot.runs):
-        found = causes.of_start.get(run)
-        is_retry = found and previous.has_failed and all(cause.is_retry for cause in found)
+        is_retry = previous.has_failed and causes.is_retry(run)
         if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
             attempts = 0
             pauses_s.clear()
