@@ -108,6 +108,8 @@ def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Ca
         return cause.address or cause.issued_at
     if slot.run is None or _rejoins_home(cluster, application, slot.run):
         return ""
+    if _follows_request(application):
+        return ""
     return slot.run.address if cause.kind in _RECOVERIES else ""
 
 
@@ -119,6 +121,20 @@ def _rejoins_home(cluster: Cluster, application: Application, run: RunRecord) ->
     record = application.record
     is_outside = record.home not in ("", place_of(cluster, application, run.address))
     return application.rule.is_colocated and is_outside and run.round < record.round
+
+
+def _follows_request(application: Application) -> bool:
+    """Return whether a colocated application is down, and a start command will choose its home.
+
+    If LOCAL kept a recovering program on another host, no home could take all programs.
+    """
+    slots = application.slots if application.rule.is_colocated else ()
+    return not any(slot.live_runs for slot in slots) and any(
+        slot.desired.start.kind in START_REQUESTS
+        and not slot.desired.is_stopped
+        and (slot.run is None or slot.run.generation < slot.desired.start.timestamp)
+        for slot in slots
+    )
 
 
 def eligible(
