@@ -95,7 +95,12 @@ MUTANTS = (
     ),
     Mutant("status", "readiness_rolling_restart_crash", "and is_restarted_alone", "and False"),
     Mutant("status", "requires_drain", "(unmet := slot.first_unmet) is not None", "False"),
-    Mutant("rounds", "readiness_late_stop", "Reason.NOT_READY, ", ""),
+    Mutant(
+        "rounds",
+        "readiness_late_stop",
+        "status.reason in OWN_FAILURES",
+        "status.reason in OWN_FAILURES - {Reason.NOT_READY}",
+    ),
     Mutant(
         "rounds",
         "readiness_late_stop_then_start",
@@ -264,19 +269,16 @@ MUTANTS = (
         "cluster.timestamp",
     ),
     Mutant(
-        "observe",
-        "host_reconnects_after_failover",
-        "before.is_presumed and run.is_active and is_failover",
-        "False",
+        "observe", "host_reconnects_after_failover", "before.is_presumed and run.is_active", "False"
     ),
     Mutant(
         "observe",
         "host_reconnects_after_stop_application",
-        "and is_failover and run.round",
-        "and run.round",
+        " or record.cause.kind not in _FAILOVERS",
+        "",
     ),
     Mutant("observe", "crash_count_ignores_moves", "slot.changed_s + STABLE_S", "slot.changed_s"),
-    Mutant("observe", "crash_after_ten_minutes", "was_running and cluster", "False and cluster"),
+    Mutant("observe", "crash_after_ten_minutes", "if was_running and", "if False and"),
     Mutant(
         "observe",
         "unmanaged_restart",
@@ -434,12 +436,7 @@ MUTANTS = (
         "is_manual and run.cause.timestamp > drain.timestamp",
         "False",
     ),
-    Mutant(
-        "status",
-        "host_supervisord_killed",
-        "host.is_abandoned and slot.rule.running_failure_strategy in RESTARTING_STRATEGIES",
-        "host.is_abandoned",
-    ),
+    Mutant("status", "host_supervisord_killed", " and slot.rule.is_restarted:", ":"),
     Mutant("status", "host_supervisord_killed", "if host.is_abandoned and", "if False and"),
     Mutant(
         "status", "job_not_repeated_after_reboot", "if slot.rule.start_sequence <= 0:", "if False:"
@@ -479,9 +476,9 @@ MUTANTS = (
     Mutant("status", "replica_lost_stop_application", " or slot.replica:", ":"),
     Mutant(
         "status",
-        "host_shut_down_returns",
-        "if cluster.host(run.address).accepts_starts:",
-        "if False:",
+        "cold_start_late_host",
+        "accepts_starts:\n        return None",
+        "accepts_starts:\n        pass",
     ),
     Mutant(
         "status",
@@ -496,18 +493,24 @@ MUTANTS = (
         "if False:",
     ),
     Mutant("status", "disabled_required", "    if slot.desired.is_disabled:", "    if False:"),
+    Mutant("status", "host_lost_restart_application", "and can_restart and", "and False and"),
+    Mutant("status", "init_job_fails_for_operator", "cause.kind in _BY_OPERATOR or ", ""),
+    Mutant("status", "untrusted_stop", "failed in _REPAIRED and ", ""),
     Mutant(
-        "status", "host_lost_restart_application", "if failed and is_this_round and", "if False and"
+        "status",
+        "untrusted_stop",
+        " if _is_rebooted(cluster, run) else Reason.STOPPED_UNTRUSTED",
+        "",
     ),
-    Mutant(
-        "status", "init_job_fails", "is_restarting and not slot.rule.wait_exit", "is_restarting"
-    ),
-    Mutant("status", "host_shut_down", " and failed in _REPAIRED", ""),
-    Mutant("status", "untrusted_stop", "if is_rebooted else Reason.STOPPED_UNTRUSTED", ""),
-    Mutant("status", "untrusted_stop_and_reboot", "None if is_rebooted else ", ""),
+    Mutant("status", "untrusted_stop_and_reboot", "None if _is_rebooted(cluster, run) else ", ""),
     Mutant("rounds", "cluster_end_awaits_job", "and not run.is_alive", ""),
     Mutant("rounds", "cluster_end_awaits_job", "_is_stopped_with_cluster(run) or ", ""),
-    Mutant("status", "host_returns_crash_stays", "return is_restarting and", "return"),
+    Mutant(
+        "status",
+        "host_returns_crash_stays",
+        " and (slot.rule.is_service or is_retried(slot, run.cause))",
+        "",
+    ),
     Mutant("status", "host_returns_late_report", "not in (HostState.LATE, ", "not in (None, "),
     Mutant(
         "status",
@@ -523,13 +526,10 @@ MUTANTS = (
     ),
     Mutant("status", "update_removes_last_group", "else UPDATE_WAIT_S", "else 0.0"),
     Mutant("status", "start_interrupted_by_reboot", "pause_s = REJECTION_PAUSE_S", "pause_s = 0.0"),
-    Mutant("status", "crash_fifth_restart", "> RESTARTS_MAX", ">= RESTARTS_MAX"),
     Mutant(
-        "status",
-        "crash_then_start_failure",
-        "(attempt.restart_attempts - 2)",
-        "(attempt.restart_attempts - 1)",
+        "status", "crash_fifth_restart", "restart_attempts > limit", "restart_attempts >= limit"
     ),
+    Mutant("status", "crash_back_off", "len(BACK_OFF_S)) - 1]", "len(BACK_OFF_S) - 1)]"),
     Mutant(
         "status",
         "placement_waits_for_late_host",
@@ -562,21 +562,27 @@ MUTANTS = (
     Mutant(
         "status",
         "crash_restart_limit_then_start",
-        "is_requested = run.generation < slot.desired.generation",
-        "is_requested = False",
+        "        or run.generation < slot.desired.generation\n        or run.phase",
+        "        or run.phase",
     ),
-    Mutant("status", "start_interrupted_by_reboot", "+ _has_crashed(run)", "+ 1"),
+    Mutant(
+        "status",
+        "start_interrupted_by_reboot",
+        "restart_attempts + is_counted",
+        "restart_attempts + 1",
+    ),
     Mutant(
         "status",
         "rolling_restart_tries_no_other_host",
-        "if failed_hosts and cause.at_a_time:",
-        "if False:",
+        "bool(failed_hosts and cause.at_a_time)",
+        "False",
     ),
+    Mutant("status", "retry_failed_starts", "not is_late and is_retried(slot, cause)", "False"),
     Mutant(
-        "status", "crash_then_start_failure", "and cause.kind is CauseKind.CRASH:", "and False:"
-    ),
-    Mutant(
-        "status", "start_failure_abort", "(*assignment.failed_hosts, run.address)", "(run.address,)"
+        "status",
+        "start_failure_abort",
+        "in assignment.failed_hosts if name != run.address",
+        "in ()",
     ),
     Mutant(
         "status",
@@ -602,7 +608,12 @@ MUTANTS = (
         "placement", "replica_drained_adopted", " or run.stop_requested == slot.desired.restart", ""
     ),
     Mutant("status", "update_interrupts_start", "_UPDATE and slot.is_ready(run):", "_UPDATE:"),
-    Mutant("status", "update_interrupts_start", "return ()  # the new", "pass  # the new"),
+    Mutant(
+        "status",
+        "update_interrupts_start",
+        "or run.phase is Phase.STOPPED_BY_UPDATE  # the new",
+        "# the new",
+    ),
     Mutant(
         "rounds", "host_lost_while_crashed_program_waits", "return is_repaired and", "return 0 and"
     ),
@@ -643,7 +654,7 @@ MUTANTS = (
     Mutant("placement", "placement_less_loaded", "sign = 1 if", "sign = -1 if"),
     Mutant("placement", "placement_less_loaded_node", "if strategy in _BY_NODE:", "if False:"),
     Mutant("placement", "placement_most_loaded_node", "sign * loadings[each]", "loadings[each]"),
-    Mutant("placement", "local_requested", "if cause.kind in _REQUESTS:", "if False:"),
+    Mutant("placement", "local_requested", "if cause.kind in START_REQUESTS:", "if False:"),
     Mutant("placement", "local_recovery", "if cause.kind in _RECOVERIES else", "if False else"),
     Mutant("placement", "colocated_local_job_outside_home", "and is_outside and", "and False and"),
     Mutant("placement", "colocated_home_full", "if slot.home is not None and", "if False and"),
@@ -727,10 +738,15 @@ MUTANTS = (
         "is RunningFailureStrategy.STOP_APPLICATION\n        )",
         "is None)",
     ),
-    Mutant("rounds", "start_failure_stop_by_name", "and run.cause.kind in APPLICATION_STARTS", ""),
-    Mutant("rounds", "start_failure_stop_optional", "and rule.required", ""),
-    Mutant("rounds", "start_failure_stop", "is StartingFailureStrategy.STOP", "is None"),
-    Mutant("rounds", "host_returns_start_fails", "CauseKind.FAILURE_STOPS_APPLICATION,", ""),
+    Mutant("status", "start_failure_stop_by_name", " and cause.kind in APPLICATION_STARTS", ""),
+    Mutant("status", "start_failure_stop_optional", "is_stop and slot.rule.required", "is_stop"),
+    Mutant("status", "start_failure_stop", "is StartingFailureStrategy.STOP", "is None"),
+    Mutant(
+        "reconcile",
+        "host_returns_start_fails",
+        "kind in APPLICATION_STARTS",
+        "kind in APPLICATION_STARTS - {CauseKind.FAILURE_STOPS_APPLICATION}",
+    ),
     Mutant(
         "rounds",
         "cluster_shutdown_waits_for_other_application",
@@ -1023,4 +1039,139 @@ MUTANTS = (
         " is not None and not is_waiting",
         " is not None",
     ),
+    # An orderly shutdown fails over.
+    Mutant(
+        "status",
+        "shutdown_reported_end",
+        "Reason.HOST_LOST, Reason.HOST_SHUT_DOWN)",
+        "Reason.HOST_LOST)",
+    ),
+    Mutant(
+        "status",
+        "shutdown_waits_for_host",
+        "if attempt.cause.kind is CauseKind.HOST_SHUT_DOWN:",
+        "if False:",
+    ),
+    Mutant(
+        "status",
+        "shutdown_then_drain",
+        " or drain_of(cluster, run) is not None\n    return None if is_sent",
+        "\n    return None if is_sent",
+    ),
+    Mutant(
+        "status",
+        "shutdown_then_move",
+        "is_sent_away = is_moved_away(slot, run) or",
+        "is_sent_away =",
+    ),
+    Mutant("reconcile", "shutdown_waits_for_whole_application", " or _last_to_stop(outcomes)", ""),
+    # An exit is judged by its circumstances. The other parts of this rule are in the run tracker.
+    Mutant("status", "exit_of_server_then_reboot", "if is_left and", "if False and"),
+    # Retries do not end.
+    Mutant("status", "crash_sixth_restart", "limit = slot.rule.restart_limit", "limit = 5"),
+    Mutant("status", "crash_restart_limit", "limit = slot.rule.restart_limit", "limit = None"),
+    Mutant("status", "retry_longest_back_off", "16.0, 30.0)", "16.0, 30.0, 60.0)"),
+    Mutant(
+        "status",
+        "retry_slows_down_for_application",
+        "if attempts > SLOW_AFTER_ATTEMPTS and",
+        "if False and",
+    ),
+    Mutant(
+        "status",
+        "retry_delays_no_later_program",
+        "State.STARTING and run.is_retry",
+        "State.STARTING and False",
+    ),
+    Mutant(
+        "status",
+        "retry_not_with_starting_stop",
+        " and not is_stopped_by_failed_start(slot, cause)",
+        "",
+    ),
+    Mutant("status", "retry_failed_starts", "shortest_s = BACK_OFF_S[1]", "shortest_s = 0.0"),
+    Mutant("status", "init_job_fails", " or is_retried(slot, run.cause))", ")"),
+    Mutant(
+        "observe",
+        "retry_taken_over_by_start",
+        "is_reset = run.is_retry and",
+        "is_reset = False and",
+    ),
+    # A service leaves a sick host.
+    Mutant("status", "sick_host_third_failure", "run.failures >= HOST_FAILURES_MAX", "False"),
+    Mutant("status", "sick_host_second_failure", "run.failures >= HOST_FAILURES_MAX", "True"),
+    Mutant("status", "sick_host_unhealthy", " and not run.was_unhealthy", ""),
+    Mutant("status", "sick_host_unhealthy_everywhere", "if is_unhealthy_there:", "if False:"),
+    Mutant(
+        "observe",
+        "sick_host_unhealthy_for_ten_minutes",
+        " and run.failures <= HOST_FAILURES_MAX",
+        "",
+    ),
+    Mutant(
+        "rounds", "sick_home", "if halt is None and application.rule.is_colocated:", "if False:"
+    ),
+    Mutant("homes", "sick_home_optional_program", " and slot.rule.required):", "):"),
+    Mutant("homes", "sick_home_only_place", "starts, excluded=home)", "starts)"),
+    Mutant(
+        "homes", "sick_home_disabled_program", "any(slot.desired.is_disabled or _has", "any(_has"
+    ),
+    Mutant(
+        "homes",
+        "sick_home",
+        "preferred += _places_after_failure(cluster, application, slots)",
+        "pass",
+    ),
+    # A replaced copy is stopped when its host returns.
+    Mutant("reconcile", "replaced_copy_returns", "if works or", "if False and"),
+    Mutant(
+        "reconcile",
+        "replaced_copy_until_ready",
+        "run in copies and run.has_started and not run.awaits_readiness",
+        "run in copies",
+    ),
+    Mutant("reconcile", "replaced_copy_kept_if_unhealthy", "(is_unhealthy or ", "("),
+    Mutant(
+        "reconcile",
+        "replaced_copy_kept_if_retrying",
+        " or outcome.own_status.state is State.FAILED)",
+        ")",
+    ),
+    Mutant(
+        "reconcile",
+        "replaced_copy_with_user",
+        "if strategy is None:",
+        "if strategy in (None, ConciliationStrategy.USER):",
+    ),
+    Mutant(
+        "reconcile",
+        "conflict_manual_start",
+        "in copies if each.is_replaced]",
+        "in copies if each is not run]",
+    ),
+    Mutant(
+        "observe",
+        "replaced_copy_stopped_after_failover",
+        "return not (reported and",
+        "return not (False and",
+    ),
+    Mutant(
+        "observe",
+        "replaced_copy_stopped_before_failover",
+        "0 < old.replaced_after_ms < reported.silent_ms",
+        "True",
+    ),
+    Mutant(
+        "observe", "replaced_copy_of_other_master", "replace(record, is_replaced=True)", "record"
+    ),
+    Mutant(
+        "observe",
+        "replaced_colocated_application",
+        "return run  # the application has moved",
+        "pass  # the application has moved",
+    ),
+    # New rules do not act on old failures.
+    Mutant("status", "new_rules_restart_application", " and not cluster.predates_rules(run)", ""),
+    Mutant("rounds", "new_rules_stop_application", " and not cluster.predates_rules(run)", ""),
+    Mutant("homes", "new_rules_keep_home", "cluster.predates_rules(run)", "False"),
 )

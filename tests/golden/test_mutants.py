@@ -24,7 +24,7 @@ def test_golden_files_detect_each_deliberately_injected_bug(mutant: Mutant) -> N
 
 
 def test_no_golden_file_catches_a_harmless_change() -> None:
-    function = load(Mutant("observe", "", "STABLE_S: Final = 600.0", "STABLE_S: Final = 600"))
+    function = load(Mutant("observe", "", "_ENDING: Final = 3", "_ENDING: Final = 3.0"))
     assert [path.stem for path in PATHS if differs(function, path)] == []
 
 
