@@ -16,6 +16,7 @@ from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import (
     FAILURES,
+    RETRIES,
     UNSETTLED,
     Cluster,
     HostState,
@@ -260,6 +261,8 @@ class Views:
         described = self.outcomes(namespec, _HELD_BY_OTHERS)
         statuses = tuple(self.status(cluster, each) for each in described)
         blocked = (each.text for each in statuses if each.state is State.BLOCKED)
+        # The stored decision has the time that was left when the back-off began.
+        retried = (each.text for each in statuses if each.reason in RETRIES)
         places = []
         for address in self._addresses:
             key = self._slots.key_at(namespec, address.name)
@@ -280,7 +283,7 @@ class Views:
             process.rule,
             self._processes.rule_of(process.group),
             self._program_intent(process),
-            process.decision or next(blocked, ""),
+            next(retried, process.decision) if process.decision else next(blocked, ""),
             tuple(places),
             newest.restarts if newest is not None else 0,
             process.history,
