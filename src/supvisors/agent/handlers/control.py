@@ -17,6 +17,7 @@ from supvisors.agent.handlers.context import CommandContext, CommandRejectedErro
 from supvisors.core import rejections
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestAction
+from supvisors.core.reconciler.model import Reason
 from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, StartingStrategy
 from supvisors.patterns import PatternError, compile_pattern
 
@@ -179,10 +180,12 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
 def move_process(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
     """Move a single-instance process to the host `address`.
 
-    For a group, move all of its single-instance processes that are running.
+    For a group, move all of its single-instance processes that are running, or that wait for a host
+    that is shut down.
     """
     statuses = lookup.processes(context.view, named)
-    movable = [s for s in statuses if s.addresses and not _has_replicas(context, s)]
+    singles = (each for each in statuses if not _has_replicas(context, each))
+    movable = [each for each in singles if each.addresses or _awaits_host(context, each)]
     targets = _names(movable or statuses)  # the master explains why these cannot be moved
     _check_on_host(context, targets, address, "")
     return _request("move", wait, names=targets, address=address)
@@ -229,6 +232,11 @@ def _is_configured(context: CommandContext, name: str, address: str) -> bool:
 def _has_replicas(context: CommandContext, status: ProcessStatus) -> bool:
     rule = context.rules.process(status.application_name, status.process_name)
     return context.rules.is_managed(status.application_name) and not rule.single
+
+
+def _awaits_host(context: CommandContext, status: ProcessStatus) -> bool:
+    found = context.why(lookup.name_of(status))
+    return found is not None and any(each.reason == Reason.HOST_SHUT_DOWN for each in found.slots)
 
 
 # --- applications --------------------------------------------------------------------------
