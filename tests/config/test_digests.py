@@ -39,7 +39,9 @@ def test_digests_are_short_hex_strings() -> None:
 
 def test_digests_are_stable_across_releases() -> None:
     """Hosts of different releases compare them."""
-    assert digests(settings()) == ("1962b130b096.ea7fb08b7a2d", "2084a2793c35")
+    addresses = "1962b130b096.ea7fb08b7a2d"
+    assert digests(settings(conciliation_strategy="USER")) == (addresses, "2084a2793c35")
+    assert digests(settings()) == (addresses, "b5020da053da")
 
 
 def test_shared_options_are_listed_as_text() -> None:
@@ -50,7 +52,7 @@ def test_shared_options_are_listed_as_text() -> None:
         "synchro_timeout = 15",
         "quorum = 2",
         "starting_strategy = CONFIG",
-        "conciliation_strategy = USER",
+        "conciliation_strategy = not set",
     )
 
 

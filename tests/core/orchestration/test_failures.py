@@ -8,7 +8,6 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.outputs import SendHeartbeat
-RESTARTS_MAX = 5
 from supvisors.model import ConciliationStrategy, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
@@ -18,9 +17,9 @@ F = RunningFailureStrategy
 C = ConciliationStrategy
 
 
-def shop(strategy: F, **numbers: int) -> ManagedCluster:
+def shop(strategy: F, *, limit: int | None = None, **numbers: int) -> ManagedCluster:
     rules = {
-        name: replace(rule, running_failure_strategy=strategy)
+        name: replace(rule, running_failure_strategy=strategy, restart_limit=limit)
         for name, rule in ranks(**numbers).items()
     }
     it = ManagedCluster(rules)
@@ -98,25 +97,30 @@ def test_strongest_strategy_applies_when_programs_fail_together() -> None:
     assert it.execute_all() == ["stop shop:log at alpha"]
 
 
-def test_restarts_have_a_back_off_and_a_limit() -> None:
-    it = shop(F.RESTART_PROCESS, web=1)
+@pytest.mark.parametrize("limit", [0, 5])
+def test_restart_limit_ends_the_restarts(limit: int) -> None:
+    it = shop(F.RESTART_PROCESS, limit=limit, web=1)
     tries = 0
-    for _ in range(RESTARTS_MAX + 3):
-        crash(it, "shop:web") if it.where("shop:web") else None
+    for _ in range(limit + 3):
+        for host in it.where("shop:web"):
+            crash(it, "shop:web", host)
         tries += len(it.run_for(20))
-    assert tries == RESTARTS_MAX
+    assert tries == limit
     assert it.status("shop:web").state is S.FATAL
-    assert "given up" in it.why("shop:web").decided
+    assert f"Given up because its restart_limit is {limit}" in it.why("shop:web").decided
 
 
 @pytest.mark.parametrize("strategy", [F.RESTART_PROCESS, F.RESTART_APPLICATION])
 def test_restart_limit_does_not_apply_to_failovers_from_lost_hosts(strategy: F) -> None:
     rule = ProcessRule(
-        start_sequence=1, addresses=("beta", "gamma"), running_failure_strategy=strategy
+        start_sequence=1,
+        addresses=("beta", "gamma"),
+        running_failure_strategy=strategy,
+        restart_limit=1,
     )
     it = ManagedCluster({"shop:web": rule})
     it.execute_all()
-    for number in range(RESTARTS_MAX + 1):
+    for number in range(3):
         (home,) = it.where("shop:web")
         it.lose(home)
         assert len(it.execute_all()) == 1
@@ -125,10 +129,11 @@ def test_restart_limit_does_not_apply_to_failovers_from_lost_hosts(strategy: F) 
 
 
 def test_manual_start_resets_the_restart_limit() -> None:
-    it = shop(F.RESTART_PROCESS, web=1)
-    for _ in range(RESTARTS_MAX + 1):
+    it = shop(F.RESTART_PROCESS, limit=1, web=1)
+    for _ in range(2):
         crash(it, "shop:web")
         it.run_for(20)
+    assert it.where("shop:web") == ()
     it.ask_master("start_process", "shop:web")
     assert it.execute_all() == ["start shop:web at alpha"]
     crash(it, "shop:web")

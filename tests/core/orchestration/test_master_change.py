@@ -117,11 +117,12 @@ def test_stop_issued_without_a_master_still_applies_under_the_next_master() -> N
 
 def test_the_restart_limit_outlives_the_master() -> None:
     strategy = RunningFailureStrategy.RESTART_PROCESS
-    cluster = loading({**RULES, WEB: replace(RULES[WEB], running_failure_strategy=strategy)})
+    rule = replace(RULES[WEB], running_failure_strategy=strategy, restart_limit=2)
+    cluster = loading({**RULES, WEB: rule})
     cluster.report_states(LOAD, "gamma", S.EXITED)
-    for _ in range(6):
+    for _ in range(3):
         cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
         cluster.seconds(9)
-    assert cluster.commands() == [f"start {WEB} at gamma"] * 6
+    assert cluster.commands() == [f"start {WEB} at gamma"] * 3
     lose_master(cluster)
     assert cluster.commands() == []

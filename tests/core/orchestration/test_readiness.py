@@ -89,7 +89,7 @@ def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> 
     why = cluster.nodes["beta"].core.why("shop:db")
     assert why is not None
     assert "It is now UNHEALTHY (connection refused)" in why.slots[0].text
-    assert "at most five times in ten minutes" in why.slots[0].hint
+    assert "If restarts do not help, it is left running" in why.slots[0].hint
 
 
 @pytest.mark.parametrize("outcome", [CheckOutcome.PASSED, CheckOutcome.LATE])

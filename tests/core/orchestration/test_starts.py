@@ -159,7 +159,11 @@ def test_start_is_not_repeated_if_only_its_response_was_lost() -> None:
 def test_start_moves_to_another_host_when_supervisord_shuts_down() -> None:
     it = moving()
     it.deliver("beta", it.taps["beta"].leaving("shutdown"))
-    assert it.run_for(2) == ["start shop:web at beta", "start shop:web at gamma"]
+    assert it.run_for(2) == [
+        "start shop:web at beta",
+        "cancel shop:web at beta",
+        "start shop:web at gamma",
+    ]
 
 
 def test_start_is_not_placed_on_a_host_whose_agent_is_leaving() -> None:

@@ -151,12 +151,13 @@ def test_fatal_state_of_an_unschedulable_program_does_not_hide_newer_states() ->
 
 def test_program_at_the_restart_limit_is_fatal() -> None:
     strategy = RunningFailureStrategy.RESTART_PROCESS
-    it = ManagedCluster({WEB: ProcessRule(start_sequence=1, running_failure_strategy=strategy)})
-    for _ in range(6):
+    rule = ProcessRule(start_sequence=1, running_failure_strategy=strategy, restart_limit=2)
+    it = ManagedCluster({WEB: rule})
+    for _ in range(3):
         it.run_for(9)
         it.report_states(WEB, LOCAL, S.EXITED, expected=False)
     assert it.status(WEB).state is S.FATAL
-    assert "restarted 5 times" in it.why(WEB).decided
+    assert "its restart_limit is 2" in it.why(WEB).decided
 
 
 def test_nothing_is_starting_or_unschedulable_without_a_master() -> None:
@@ -237,7 +238,7 @@ def test_why_command_reports_a_conflict_and_the_default_conciliation_strategy() 
     it.report_states(DB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     (slot,) = it.why(DB).slots
     assert "also runs on beta" in slot.text
-    assert "conciliation_strategy is USER (the default)" in slot.text
+    assert "conciliation_strategy is not set" in slot.text
     assert "conciliate --keep" in slot.hint
 
 

@@ -64,6 +64,7 @@ class Program:
     is_required: bool = False
     within_s: int = 0
     requires: str = ""
+    restart_limit: int | None = None
 
     @property
     def application(self) -> str:
@@ -79,6 +80,8 @@ class Program:
         is_required = str(self.is_required or self.kind == "init job").lower()
         readiness = f'<readiness exec="ready" within="{self.within_s}"/>' if self.within_s else ""
         requires = f"<requires>{self.requires}</requires>" if self.requires else ""
+        limit = self.restart_limit
+        restarts = "" if limit is None else f"<restart_limit>{limit}</restart_limit>"
         return f"""
             <program name="{self.name}">
               <addresses>{self.addresses}</addresses>
@@ -88,7 +91,7 @@ class Program:
               <wait_exit>{is_init_job}</wait_exit>
               <required>{is_required}</required>
               <self_fence>{self.self_fence_s}</self_fence>
-              {readiness}{requires}
+              {readiness}{requires}{restarts}
             </program>"""
 
     def section(self, directory: Path) -> str:

@@ -89,8 +89,8 @@ def test_manually_started_program_survives_update_while_agents_are_down(scenario
 
 @pytest.mark.long("live-long")
 def test_restart_limit_survives_change_of_master(scenario: Scenario) -> None:
-    allowed_starts = 6  # the first start and five restarts
-    scenario.start(Program("shop:web", "gamma"))
+    allowed_starts = 4  # the first start and three restarts
+    scenario.start(Program("shop:web", "gamma", restart_limit=3))
     for count in range(1, allowed_starts + 1):
         scenario.wait_recorded("started", "shop:web", count)
         scenario.wait_running("shop:web")
