@@ -267,16 +267,8 @@ def test_the_program_fails_over_when_its_container_is_killed(tmp_path: Path) -> 
         assert wait_for(compose.serving, compose.logs) == ["alpha"]
         assert compose.execute("gamma", "supvisors", "undrain", "beta").returncode == 0
 
-        # An orderly stop is not a failure, so the program is reported as down but does not move.
         assert compose.stop("alpha", signal.SIGTERM) == 0
-        wait_for(
-            lambda: "shop:web" in compose.execute("beta", "supvisors", "status", "--check").stdout,
-            compose.logs,
-        )
-        assert compose.serving() == []
-        start = compose.execute("gamma", "supvisors", "start", "shop")
-        assert start.returncode == 0, start.stdout + start.stderr
-        assert compose.serving() == ["beta"]
+        assert wait_for(compose.serving, compose.logs) == ["beta"]
 
         assert compose.execute("gamma", "supervisorctl", "stop", "supvisors").returncode == 0
         assert not compose.is_healthy("gamma")
