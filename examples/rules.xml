@@ -3,7 +3,7 @@
   Rules for a cluster of three hosts (alpha, beta and gamma) with four applications and twenty
   programs. docs/rules.md explains every element.
 
-  If a host is lost, its programs start again on another host, except for those that are marked
+  If a host is lost or shut down, its programs start on another host, except for those marked
   "No failover" below. These show the other possible settings.
 
   Supvisors reserves no capacity for a failover. The loadings here are small enough for the

@@ -36,7 +36,7 @@ SUMMARIES = {
     "fence": "Isolate a host from the cluster until it is unfenced. The host itself keeps running.",
     "absent": "Declare that a host is switched off, so that the cluster does not wait for it.",
     "recover_quorum": (
-        "Restore the quorum after most voters are lost for good, by counting only reachable ones."
+        "Restore the quorum after most voters are off or lost, by counting only reachable ones."
     ),
     "promote": "Make a host a director, which can be elected master (star and NATS topologies).",
     "demote": "Make a director a member, which cannot be elected master (star and NATS only).",

@@ -305,7 +305,7 @@ export function hostActions(name: string): Action[] {
       params,
       off: !isFenced && "the host is not fenced",
       consequence:
-        "The host rejoins the cluster. A program that runs both there and on another host becomes a conflict.",
+        "The host rejoins the cluster. By default, its copies that a failover has replaced are then stopped. Any other duplicate becomes a conflict.",
     },
     {
       label: "Set log level",

@@ -225,7 +225,7 @@ _ROWS: Final = (
                 "Declare that a host is switched off, so that the quorum does not count it.",
                 (_ADDRESS,)),
     CommandSpec("recover_quorum", _ADMIN, "POST /recover-quorum",
-                "Continue with the reachable directors after a majority is lost for good."),
+                "Continue with the reachable directors after a majority is switched off or lost."),
     CommandSpec("promote", _ADMIN, "POST /addresses/{name}/promote",
                 "Make a member a director, in a star or in NATS mode.", (_ADDRESS,), is_slow=True),
     CommandSpec("demote", _ADMIN, "POST /addresses/{name}/demote",

@@ -347,7 +347,8 @@ OPTIONS: Final = (
         details=(
             "After a [network partition](applications.md#when-the-network-fails), a side with "
             "fewer directors than this number has no master. If `directors` is not set, every host "
-            "is a director. The default does not count hosts that were shut down on purpose."
+            "is a director. The default does not count hosts that were shut down on purpose, as "
+            "long as three voters remain."
         ),
     ),
     Option(

@@ -290,7 +290,7 @@ COMMANDS = {
     ),
     "srecover_quorum": Command(
         "recover_quorum",
-        "Continue without a majority that is lost for good. Switch the missing hosts off first.",
+        "Continue without a majority of the voters. Switch the missing hosts off first.",
         done="the reachable directors are taking over",
     ),
     "sreload_rules": Command(

@@ -123,7 +123,7 @@ def absent(context: CommandContext, name: str) -> Immediate:
 
 
 def recover_quorum(context: CommandContext) -> Immediate:
-    """Restore the quorum after directors were lost for good, by no longer counting them.
+    """Restore the quorum after directors were switched off or lost, by no longer counting them.
 
     Only the directors that are reachable now keep their vote.
     """

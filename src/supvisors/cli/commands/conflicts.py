@@ -34,7 +34,8 @@ def conflicts(as_json: JsonOption = False, conf: ConfOption = None) -> None:
 
     A conflict is a program that runs on more than one host although its rule allows only one copy.
     This can happen after a network partition, or if the program was started with supervisorctl.
-    Programs without rules are never in conflict.
+    Programs without rules are never in conflict. Unless conciliation_strategy is set, the master
+    itself stops a copy that a failover has replaced.
     """
     found = server.call(conf, "get_conflicts")
     with suppress_broken_pipe():

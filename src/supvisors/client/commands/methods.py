@@ -144,7 +144,7 @@ class CommandMethods:
         await self._call("absent", name)
 
     async def recover_quorum(self) -> None:
-        """Continue with the reachable directors after a majority is lost for good."""
+        """Continue with the reachable directors after a majority is switched off or lost."""
         await self._call("recover_quorum")
 
     async def promote(self, name: str) -> None:

@@ -87,7 +87,6 @@ _UNHEALTHY: Final = (
 _KEEPS_TRYING: Final = (
     _ERRORS + ". Once it is fixed, it starts by itself, or at once with 'supvisors start {name}'"
 )
-_NOWHERE_ELSE: Final = "because no other host can run it"
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -287,13 +286,12 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         unplaced = no_local_host(cluster, slot, status.subject)
     elif status.reason is Reason.NO_HOST_FITS:
         unplaced = no_host(cluster, slot, failed_hosts)
-    waits_for_host = status.reason is Reason.HOST_SHUT_DOWN and slot.rule.is_service
     wait_s = math.ceil((status.deadline_s or 0.0) - cluster.now_s)
     text = text.format(
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
-        policy=_NOWHERE_ELSE if waits_for_host else failure_policy(slot.rule),
+        policy=_policy(slot.rule, status.reason),
         last_failure=_failure(outcome),
         next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",
         restart_limit=slot.rule.restart_limit,
@@ -308,6 +306,15 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         until=_until(slot),
     )
     return text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+
+
+def _policy(rule: ProcessRule, reason: Reason) -> str:
+    """Return a "because ..." phrase for what follows a failure with the given reason."""
+    if rule.is_service and reason is Reason.HOST_SHUT_DOWN:
+        return "because no other host can run it"
+    if rule.is_service and reason is Reason.CRASHED:
+        return "because it never became ready, and its starting_failure_strategy is STOP"
+    return failure_policy(rule)
 
 
 def _failure(outcome: Outcome) -> str:

@@ -252,7 +252,7 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         return self._forward("absent", (address_name,), required_role="admin")
 
     def recover_quorum(self) -> Any:
-        """Restore the quorum after most voters are lost for good, by counting only reachable ones.
+        """Restore the quorum after most voters are off or lost, by counting only reachable ones.
 
         @return boolean result  Always true unless there is a fault.
         """
