@@ -16,6 +16,7 @@ from supervisor.supervisorctl import DefaultControllerPlugin
 from supvisors.bus import codec
 from supvisors.cli.command_table import import_command
 from supvisors.model import AddressState, SupvisorsState
+from tests.cli.harness import run_in_new_interpreter
 from tests.docs.test_many_hosts import run
 from tests.live.cluster import QUICK, Cluster
 from tests.live.harness import LiveHost, serving, wait_for
@@ -188,7 +189,10 @@ def upgrade(hosts: Cluster, name: str) -> None:
     pid = pid_of(hosts, "shop:a_web", moved)
     assert moved != name
     host.install("99.0")
-    run_supvisors(name, "check")
+    # The command must belong to the new version too, as it does on a real host.
+    path = host.environment["PYTHONPATH"]
+    checked = run_in_new_interpreter("check", "-c", host.conf, PYTHONPATH=path)
+    assert checked.returncode == 0, checked.stdout + checked.stderr
     assert restart() == "supervisord"
     host.stop()
     hosts.start(name)
