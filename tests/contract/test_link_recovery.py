@@ -1,12 +1,14 @@
-"""An authenticated link recovers from a rejected key and from a shortage of file descriptors."""
+"""A link recovers from a rejected key, a partition, and a shortage of file descriptors."""
 
 from __future__ import annotations
 
 import asyncio
 import os
 import resource
+import socket
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -17,6 +19,7 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
+from supvisors.bus.zmq.sockets import create_socket
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import BusInput, HeartbeatReceived, SnapshotReceived
 from supvisors.core.messages import Heartbeat
@@ -109,6 +112,21 @@ def test_key_rejected_after_the_first_handshake_is_logged_and_retried(
     # a link that stays silent reconnects in any case
     monkeypatch.setattr(PeerLink, "_check_silence", lambda _link: None)
     asyncio.run(refused_while_the_monitors_rest())
+
+
+def test_socket_connects_soon_after_its_packets_were_dropped_for_a_long_time() -> None:
+    # While a listener's queue is full, the kernel drops SYN packets, as a partition does.
+    with (
+        socket.create_server(("127.0.0.1", 0), backlog=0) as listener,
+        socket.create_connection(listener.getsockname()),
+        zmq.Context() as context,
+        create_socket(context, zmq.SUB, 1, 1) as subscriber,
+    ):
+        subscriber.connect(f"tcp://127.0.0.1:{listener.getsockname()[1]}")
+        time.sleep(8)  # the kernel's own next retransmission is at least 3 s later
+        listener.accept()[0].close()
+        listener.settimeout(2.5)
+        listener.accept()[0].close()
 
 
 @pytest.mark.parametrize("spare", range(6))

@@ -40,6 +40,10 @@ LINGER_MS: Final = 500
 #: exited while its messages are still queued here.
 TCP_TIMEOUT_MS: Final = 6000
 KEEPALIVE_S: Final = 2
+#: A connection attempt is repeated after this long. The kernel retransmits at growing intervals,
+#: which would keep hosts apart for up to 8 s after a partition has healed. On a network with a
+#: longer round trip, the handshake would time out too.
+CONNECT_TIMEOUT_MS: Final = 1500
 HANDSHAKE_MS: Final = 5000
 RECONNECT_MS: Final = 100
 RECONNECT_MS_MAX: Final = 1000
@@ -124,6 +128,7 @@ def create_socket(context: zmq.Context[Any], kind: int, queue: int, bytes_max: i
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, KEEPALIVE_S)
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, KEEPALIVE_S)
     socket.setsockopt(zmq.TCP_KEEPALIVE_CNT, TCP_TIMEOUT_MS // (1000 * KEEPALIVE_S) - 1)
+    socket.setsockopt(zmq.CONNECT_TIMEOUT, CONNECT_TIMEOUT_MS)
     socket.setsockopt(zmq.HANDSHAKE_IVL, HANDSHAKE_MS)
     socket.setsockopt(zmq.ZAP_DOMAIN, DOMAIN)
     socket.setsockopt(zmq.RECONNECT_IVL, RECONNECT_MS)
