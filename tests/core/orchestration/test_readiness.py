@@ -9,6 +9,7 @@ import pytest
 from supvisors.core.dry_run import try_request
 from supvisors.core.inputs import DirectCommand
 from supvisors.core.messages import Request, RequestAction
+from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.model import Check, CheckKind, ProcessRule
 from supvisors.model import ProcessState as S
 from supvisors.runs import CheckOutcome
@@ -155,3 +156,11 @@ def test_dry_run_assumes_that_a_pending_check_passes() -> None:
     outcome = try_request(core.view(), core.snapshot, Request("start_process", ("shop:web",)))
     assert [(each.action, each.namespec) for each in outcome.commands] == [("start", "shop:web")]
     assert outcome.problems == ()
+
+
+def test_missing_replica_is_a_failure_if_the_other_replica_never_becomes_ready() -> None:
+    cluster = started(web=replace(DB, single=False, addresses=("beta", "gamma")))
+    cluster.report_states("shop:web", "beta", S.EXITED, expected=False)
+    cluster.seconds(int(START_TIMEOUT_S + CHECK.within_s) + 5)
+    (application,) = cluster.view("alpha").applications
+    assert application.major_failure

@@ -38,6 +38,7 @@ class _Mark(Enum):
     DUE = auto()
     RETRY = auto()
     RUNNING = auto()
+    NOT_READY = auto()
     COMPLETED = auto()
     MISSING_REPLICA = auto()
     FATAL = auto()
@@ -114,7 +115,8 @@ class ProgressTracker:
 
     def _progress(self, cluster: Cluster, name: str, marked: _Marked, is_current: bool) -> Progress:
         is_running = _Mark.RUNNING in marked
-        missing = marked.get(_Mark.MISSING_REPLICA, {}) if is_running else {}
+        is_alive = is_running or _Mark.NOT_READY in marked
+        missing = marked.get(_Mark.MISSING_REPLICA, {}) if is_alive else {}
         if missing:
             self._incomplete.add(name)
         else:
@@ -167,6 +169,8 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         yield _Mark.COMPLETED
     elif slot.replica and status.state in (State.READY, State.OUTDATED):
         yield _Mark.RUNNING
+    elif slot.replica and status.reason is Reason.NOT_READY:
+        yield _Mark.NOT_READY
     if is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
     # After a crash, Supervisor's own state is EXITED, which fits a program that starts again.
