@@ -83,7 +83,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
 
     # Step 4: give each slot its status.
     outcomes = _apply_halt(cluster, outcomes)
-    outcomes = _apply_start_order(application, outcomes)
+    outcomes = _apply_start_order(cluster, application, outcomes)
     outcomes = _apply_rolling_failure(outcomes)
     if not cluster.may_act:
         if is_colocated:
@@ -227,7 +227,9 @@ class _Others:
     failed_job: Outcome | None = None
 
 
-def _apply_start_order(application: Application, outcomes: list[Outcome]) -> list[Outcome]:
+def _apply_start_order(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> list[Outcome]:
     """Make programs wait while earlier programs in the start sequence are not ready."""
     result = list(outcomes)
     others = _Others(
@@ -236,7 +238,11 @@ def _apply_start_order(application: Application, outcomes: list[Outcome]) -> lis
     )
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
         outcome = outcomes[index]
-        status = _held_back(application, outcome, others) or _awaiting_requirement(outcome)
+        status = (
+            _held_back(application, outcome, others)
+            or _awaiting_requirement(outcome)
+            or _awaiting_retry(cluster, application, outcome)
+        )
         if status is not None:
             outcome = replace(outcome, status=status)
             result[index] = outcome
@@ -299,6 +305,20 @@ def _awaiting_requirement(outcome: Outcome) -> Status | None:
         return None
     state = State.WAITING if unmet.is_expected else State.BLOCKED
     return Status(state, Reason.REQUIREMENT, unmet.entry, outcome.status.cause)
+
+
+def _awaiting_retry(cluster: Cluster, application: Application, outcome: Outcome) -> Status | None:
+    """Return the status of a retry that is due on a host that is not the master, or None.
+
+    Only the master ends a back-off. Other hosts would show a start in progress for a moment.
+    """
+    status = outcome.status
+    run = outcome.slot.run
+    is_due = status.state is State.STARTABLE or status.reason is Reason.APPLICATION_RESTARTS
+    if cluster.may_act or not is_due or run is None:
+        return None
+    is_retry = next_attempt(cluster, application, outcome.slot).is_retry
+    return Status(State.FAILED, Reason.BACK_OFF, run.address, status.cause) if is_retry else None
 
 
 def _is_due_to_round(application: Application, outcome: Outcome) -> bool:

@@ -424,9 +424,7 @@ def _back_off_status(
     due_s = slot.changed_s + attempt.pause_s
     if cluster.now_s < due_s:
         return Status(State.FAILED, Reason.BACK_OFF, run.address, deadline_s=due_s)
-    # Only the master's timer counts. Other hosts would show a start in progress for a moment.
-    is_shown = not cluster.may_act and attempt.host is not None and not slot.unmet
-    return Status(State.FAILED, Reason.BACK_OFF, run.address) if is_shown else None
+    return None
 
 
 def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str) -> Status:
