@@ -65,7 +65,10 @@ def unfinished(hosts: Mapping[str, Host], operators: Operators) -> list[str]:
 
 
 def unexplained(hosts: Mapping[str, Host], workload: Workload, history: History) -> list[str]:
-    """Return the programs that the rules start, that are down, and that no warning names."""
+    """Return the programs that the rules start, that are down, and that no warning names.
+
+    A failing service may restart its application at any time. A plan then names the other programs.
+    """
     agents = [host.agent for host in hosts.values() if host.agent is not None]
     master = next((agent for agent in agents if agent.view.master == agent.host.address), None)
     if master is None or not master.view.has_quorum:
@@ -83,6 +86,7 @@ def unexplained(hosts: Mapping[str, Host], workload: Workload, history: History)
             continue
         is_automatic = why.application_rule.start_sequence > 0 and rule.start_sequence > 0
         is_named = any(name in warning for warning in master.view.warnings)
+        is_named |= any(name in plan.waiting + plan.active for plan in master.view.plans)
         if is_automatic and not is_named and not has_completed(history, name):
             found.append(name)
     return found
