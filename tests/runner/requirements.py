@@ -72,6 +72,7 @@ EXTENDED_FILES = frozenset(
         "live/test_use_cases.py",
         "runner/test_runner.py",
         "sim/test_collapse.py",
+        "sim/test_long_failure.py",
         "sim/test_mutants.py",
         "sim/test_reload.py",
         "soak/test_flood.py",

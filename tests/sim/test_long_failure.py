@@ -1,0 +1,131 @@
+"""A service that can never start is retried for a simulated day, and nothing grows with that."""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Iterator
+from types import FunctionType, ModuleType
+from typing import Final
+
+import pytest
+
+from supvisors.core import Core, PeerLimits
+from supvisors.core.health import group_problems
+from supvisors.core.inputs import Input
+from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.journal.system_history import SystemHistory
+from supvisors.model import ApplicationRule, ProcessStatus
+from tests.checker.builder import rule
+from tests.checker.history import Action
+from tests.sim.faults import Plan
+from tests.sim.host import Agent
+from tests.sim.workload import Program, Workload
+from tests.sim.world import World
+from tests.web.test_hook_damping import Receiver
+
+HOSTS: Final[tuple[str, ...]] = ("alpha", "beta")
+WEB: Final = "shop:web"
+HOUR_S: Final = 3600
+DAY_S: Final = 24 * HOUR_S
+#: By this time the buffers of limited size are full. The slowest holds the table's recent changes.
+FILL_S: Final = 8 * HOUR_S
+#: The interval at which the test looks at the cluster and lets the hook's clock advance.
+STEP_S: Final = 10
+
+
+class Cluster(World):
+    """Two hosts on which a service always fails to start, and the history and a hook of one."""
+
+    def __init__(self) -> None:
+        workload = Workload(
+            programs={("shop", "web"): Program(start_failures=1.0)},
+            process_rules={WEB: rule(required=True)},
+            application_rules={"shop": ApplicationRule(1)},
+        )
+        lists = dict.fromkeys(HOSTS, HOSTS)
+        limits = PeerLimits(tick_period_s=60.0)
+        plan = Plan(False, lists, dict.fromkeys(HOSTS, 0.0), limits, (), 0.0)
+        super().__init__(1, plans=lambda _rng: plan, workload=workload)
+        self.entries = SystemHistory(None)
+        self.hook = Receiver()
+        for host in self.hosts.values():
+            host.start_supervisord()
+
+    def before(self, agent: Agent, input_: Input) -> None:
+        """Check no invariants, because they would take most of the time."""
+
+    def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
+        for output in outputs if agent.host.address == HOSTS[0] else ():
+            match output:
+                case LogEntry():
+                    self.entries.add(output)
+                case Publish(ProcessStatus() as status):
+                    self.hook.report(status)
+
+    @property
+    def agents(self) -> list[Agent]:
+        return [host.agent for host in self.hosts.values() if host.agent is not None]
+
+    def table_sizes(self) -> list[int]:
+        return [len(repr(host.disk.synced.table.records)) for host in self.hosts.values()]
+
+    def steps(self, duration_s: int) -> Iterator[None]:
+        """Let time pass, and yield after each step."""
+        for _ in range(duration_s // STEP_S):
+            self.scheduler.run(self.scheduler.now_s + STEP_S)
+            self.hook.wait(STEP_S)
+            yield
+
+    def shown(self, duration_s: int) -> set[tuple[str, ...]]:
+        """Let time pass; return the combinations of problems and warnings that the hosts show."""
+        return {
+            (*(problem.key for problem in group_problems(agent.view)), *agent.view.warnings)
+            for _ in self.steps(duration_s)
+            for agent in self.agents
+        }
+
+
+def references(core: Core) -> int:
+    """Return the number of references within a core, which grows with any of its containers."""
+    seen = {id(core)}
+    unvisited: list[object] = [core]
+    count = 0
+    while unvisited:
+        for each in gc.get_referents(unvisited.pop()):
+            count += 1
+            if id(each) not in seen and not isinstance(each, type | ModuleType | FunctionType):
+                seen.add(id(each))
+                unvisited.append(each)
+    return count
+
+
+@pytest.mark.slow
+def test_service_that_never_starts_causes_one_report_and_no_growth_in_a_day_and_can_be_stopped(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster = Cluster()
+    monkeypatch.setattr(time, "time_ns", lambda: cluster.hosts[HOSTS[0]].wall_ns)
+    cluster.shown(300)  # until the first pass over the hosts has failed
+    shown = cluster.shown(FILL_S)
+    sizes = [references(agent.core) for agent in cluster.agents]
+    tables = cluster.table_sizes()
+    entries = cluster.entries.since(0)
+    shown |= cluster.shown(DAY_S - FILL_S)
+
+    runs = cluster.history.runs
+    assert len(runs) > DAY_S / 40
+    ((problem, warning),) = shown
+    assert problem == f"process_failed:{WEB}"
+    assert warning.startswith(f"{WEB} keeps failing")
+    assert [references(agent.core) for agent in cluster.agents] == pytest.approx(sizes, abs=1000)
+    assert cluster.table_sizes() == pytest.approx(tables, abs=200)
+    assert cluster.entries.since(0) == entries
+    assert len(cluster.hook.sent) < 50
+
+    next(_ for _ in cluster.steps(HOUR_S) if runs[-1].end_s + 2 < cluster.scheduler.now_s)
+    count = len(runs)
+    cluster.operators.issue(HOSTS[1], Action.STOP, WEB, waits=False)
+    cluster.shown(HOUR_S)
+    assert len(runs) == count
+    assert not any(agent.view.warnings for agent in cluster.agents)
