@@ -40,11 +40,14 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("mesh", 3238, id="a clone of a fenced host has no table"),
         pytest.param("mesh", 3283, id="the only host of a replica is lost"),
         pytest.param("mesh", 3396, id="a restart ends copies on excluded hosts"),
+        pytest.param("mesh", 5026, id="a start with LOCAL during a recovery"),
         pytest.param("nats", 3523, id="an earlier application starts behind a requirement"),
         pytest.param("nats", 3663, id="an agent exits early in a shutdown"),
+        pytest.param("nats", 5067, id="a failing service restarts its application at the end"),
         pytest.param("star", 207, id="a stopped program is new on a member"),
         pytest.param("star", 405, id="a shutdown during a rolling restart"),
         pytest.param("star", 3658, id="a command is repeated after the quorum has grown"),
+        pytest.param("star", 5022, id="a retry waits for an init job"),
     ],
 )
 def test_seed_that_once_found_a_fault_passes(world: str, seed: int) -> None:
