@@ -96,7 +96,9 @@ class Builder:
         """Add a fault of one host."""
         self.history.faults.append(Fault(kind, (host,), start_s, end_s))
 
-    def break_down(self, program: str, *hosts: str, start_s: float = 0, end_s: float = NEVER) -> None:
+    def break_down(
+        self, program: str, *hosts: str, start_s: float = 0, end_s: float = NEVER
+    ) -> None:
         """Add a period in which a program cannot work on some hosts, by default on any."""
         self.history.breakdowns.append(Breakdown(program, hosts or HOSTS, start_s, end_s))
 

@@ -233,7 +233,9 @@ class Causes:
             if run.ending in (Ending.START_FAILED, Ending.UPDATED, Ending.UNFINISHED_UPDATE):
                 yield replace(cause, is_retry=run.has_failed)
             elif run.ending in HOST_ENDINGS:
-                is_free = may_restart(self._cluster, slot, run.end_s) or slot.ready_s(run) > run.end_s
+                is_free = (
+                    may_restart(self._cluster, slot, run.end_s) or slot.ready_s(run) > run.end_s
+                )
                 drains = self._cluster.drained[run.host].possibly_set(run.end_s, boot_s)
                 at_s = max(run.end_s, min([boot_s, *(drain.issued_s for drain in drains)]))
                 yield cause if is_free else self._cause(Kind.REPLACEMENT, at_s, run)
@@ -247,12 +249,16 @@ class Causes:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
                 if slot.rule.keeps_running:
                     yield self._cause(Kind.REPLACEMENT, boot_s, run)
-            for at_s in rules_changes_s(self._cluster, slot, run):
-                if run.ending is not Ending.COMPLETED and may_restart(self._cluster, slot, at_s):
-                    yield self._cause(Kind.REPLACEMENT, at_s, run)
+            yield from self._new_rules(slot, run)
             yield from self._unrecorded_ends(run)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
+
+    def _new_rules(self, slot: Slot, run: Run) -> Iterator[Cause]:
+        """Yield a cause for each change of the rules that may make a failed program a service."""
+        for at_s in rules_changes_s(self._cluster, slot, run):
+            if run.ending is not Ending.COMPLETED and may_restart(self._cluster, slot, at_s):
+                yield self._cause(Kind.REPLACEMENT, at_s, run)
 
     def _unrecorded_ends(self, run: Run) -> Iterator[Cause]:
         """Yield a cause if a run ended without a supervisord, and no master had to record that."""

@@ -38,12 +38,16 @@ def check_convergence(cluster: Cluster, causes: Causes, report: Report) -> None:
 def _must_conciliate(cluster: Cluster, slot: Slot, copies: list[Run]) -> bool:
     is_set = cluster.configuration.conciliation not in (None, ConciliationStrategy.USER)
     youngest = copies[-1]
-    return is_set or cluster.resolves_by_default(slot, copies) or any(
-        command.action is Action.CONCILIATE
-        and command.result is Result.SUCCEEDED
-        and cluster.reported_s(youngest, youngest.start_s) <= command.issued_s
-        and cluster.timeline.is_calm(command.issued_s, cluster.now_s)
-        for command in cluster.history.commands
+    return (
+        is_set
+        or cluster.resolves_by_default(slot, copies)
+        or any(
+            command.action is Action.CONCILIATE
+            and command.result is Result.SUCCEEDED
+            and cluster.reported_s(youngest, youngest.start_s) <= command.issued_s
+            and cluster.timeline.is_calm(command.issued_s, cluster.now_s)
+            for command in cluster.history.commands
+        )
     )
 
 
@@ -173,7 +177,11 @@ def is_held_up(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> boo
     for failure in causes.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
         is_back = failure.is_loss and cluster.timeline.is_back(failure.run.host, failure.at_s)
         is_back = is_back and _can_start(cluster, failure.slot, at_s)
-        if failure.at_s <= at_s and not is_back and max(starts_s) < cluster.timeline.calm_after(failure.at_s):
+        if (
+            failure.at_s <= at_s
+            and not is_back
+            and max(starts_s) < cluster.timeline.calm_after(failure.at_s)
+        ):
             return True
     last = slot.last_ended(at_s)
     kinds = {cause.kind for cause in causes.current(slot, at_s)}
@@ -205,7 +213,9 @@ def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> 
     last = slot.last_ended(at_s)
     if last is None or last.ending is not Ending.COMPLETED:
         return False
-    can_start = _can_start(cluster, slot, at_s) and has_requirements_met(cluster, causes, slot, at_s)
+    can_start = _can_start(cluster, slot, at_s) and has_requirements_met(
+        cluster, causes, slot, at_s
+    )
     return can_start or not causes.unused(slot, at_s)
 
 

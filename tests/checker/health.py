@@ -108,12 +108,16 @@ def _is_drained(causes: Causes, slot: Slot, run: Run) -> bool:
     return kinds == {Kind.DRAIN} and not slot.duplicates(run)
 
 
-def _check_restart_limit(cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report) -> None:
+def _check_restart_limit(
+    cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report
+) -> None:
     """Check the number of health restarts of a program by one supervisord.
 
     The count of a service begins again with each start that is not a retry.
     """
-    fresh = (each for each in slot.runs if not causes.is_retry(each) and each.start_s <= run.start_s)
+    fresh = (
+        each for each in slot.runs if not causes.is_retry(each) and each.start_s <= run.start_s
+    )
     resets_s = [each.start_s for each in fresh if may_restart(cluster, slot, each.start_s)]
     for restart in run.health_restarts:
         at_s = restart.start_s

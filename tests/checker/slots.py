@@ -321,7 +321,9 @@ class Cluster:
         """Return the hosts to which the colocated application of a slot can move as a whole."""
         members = self.members(slot.application)
         alive = [each for each in members if each.alive(at_s)]
-        needed = [each for each in members if each in (slot, *alive) or each.rule.start_sequence > 0]
+        needed = [
+            each for each in members if each in (slot, *alive) or each.rule.start_sequence > 0
+        ]
         is_held = any(each.disabled.possibly_set(at_s) for each in alive)
         return [] if is_held else self._hosts_for(needed, at_s)
 

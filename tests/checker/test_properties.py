@@ -60,9 +60,9 @@ def test_program_with_strategy_continue_must_wait_for_its_lost_host(
     assert len(history.violations()) == violations
 
 
-def crash_loop(pauses_s: list[float], **options: int) -> Builder:
+def crash_loop(pauses_s: list[float], restart_limit: int | None = None) -> Builder:
     """Return a history in which a service crashes a few times, with a pause after each crash."""
-    history = Builder({DB: rule(**options)})
+    history = Builder({DB: rule(restart_limit=restart_limit)})
     start_s = 1.0
     for pause_s in pauses_s:
         history.run(DB, "alpha", start_s, start_s + 5, Ending.CRASHED)
@@ -421,12 +421,23 @@ def test_missing_start_is_pending_until_the_deadline_and_a_late_start_is_a_viola
 
 
 @pytest.mark.parametrize(("moved_s", "violations"), [(101, set()), (601, {DOWN})])
-def test_service_must_move_while_its_host_is_shut_down(moved_s: float, violations: set[str]) -> None:
+def test_service_must_move_while_its_host_is_shut_down(
+    moved_s: float, violations: set[str]
+) -> None:
     history = Builder({DB: rule()})
     history.run(DB, "alpha", 1, 100, Ending.SHUT_DOWN)
     history.take_down("alpha", 100, 600, Ending.SHUT_DOWN)
     history.run(DB, "beta", moved_s)
     assert history.violations() == violations
+
+
+def test_service_that_an_operator_has_stopped_may_stay_down() -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1, 100, Ending.SHUT_DOWN)
+    history.take_down("alpha", 100, NEVER, Ending.SHUT_DOWN)
+    assert history.violations() == {DOWN}
+    history.command(Action.STOP, 130, DB, host="beta")
+    assert history.violations() == set()
 
 
 def test_service_may_stay_down_without_a_quorum() -> None:
@@ -448,6 +459,17 @@ def test_service_must_leave_a_sick_host_if_it_can_work_elsewhere(
     assert history.violations() == violations
 
 
+@pytest.mark.parametrize(("host", "violations"), [("alpha", {DOWN}), ("beta", set())])
+def test_service_that_crashes_on_a_sick_host_must_be_retried_on_another(
+    host: str, violations: set[str]
+) -> None:
+    history = Builder({DB: rule()})
+    history.break_down(DB, "alpha", start_s=100)
+    history.run(DB, "alpha", 1, 110, Ending.CRASHED)
+    history.run(DB, host, 111)
+    assert history.violations() == violations
+
+
 @pytest.mark.parametrize(("limit", "violations"), [(None, {DOWN}), (5, set())])
 def test_service_must_return_after_an_outage_unless_it_has_a_restart_limit(
     limit: int | None, violations: set[str]
@@ -457,6 +479,8 @@ def test_service_must_return_after_an_outage_unless_it_has_a_restart_limit(
     for number in range(6):
         history.run(DB, "alpha", 20 * number + 1, 20 * number + 3, Ending.CRASHED)
     assert history.violations() == violations
+    history.run(DB, "alpha", 210)
+    assert history.violations() == ({"cause/restart-limit"} if limit else set())
 
 
 @pytest.mark.parametrize(

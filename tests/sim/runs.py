@@ -165,12 +165,7 @@ def describe(history: History) -> Iterator[str]:
 def _events(history: History) -> Iterator[tuple[float, str]]:
     for fault in history.faults:
         yield fault.start_s, f"FAULT {fault.kind.name} {' '.join(fault.hosts)} to {fault.end_s:.2f}"
-    for broken in history.breakdowns:
-        hosts = " ".join(broken.hosts)
-        yield broken.start_s, f"BREAKDOWN {broken.program} on {hosts} to {broken.end_s:.2f}"
-    for change in history.rules_changes:
-        for name, rule in change.programs.items():
-            yield change.at_s, f"RULES {name} {rule.running_failure_strategy}"
+    yield from _program_events(history)
     for at_s, offset_s in history.clock_offsets:
         yield at_s, f"CLOCK offset {offset_s:.1f} s"
     for at_s, names in history.director_changes:
@@ -186,6 +181,15 @@ def _events(history: History) -> Iterator[tuple[float, str]]:
         if each.ending is not None:
             yield each.end_s, f"{each.program} removed from {each.host}: {each.ending.name}"
     yield from _run_events(history)
+
+
+def _program_events(history: History) -> Iterator[tuple[float, str]]:
+    for broken in history.breakdowns:
+        hosts = " ".join(broken.hosts)
+        yield broken.start_s, f"BREAKDOWN {broken.program} on {hosts} to {broken.end_s:.2f}"
+    for change in history.rules_changes:
+        for name, rule in change.programs.items():
+            yield change.at_s, f"RULES {name} {rule.running_failure_strategy}"
 
 
 def _run_events(history: History) -> Iterator[tuple[float, str]]:

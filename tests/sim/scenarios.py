@@ -302,7 +302,8 @@ SCENARIOS: Final = {
         faults=(Fault(30.0, "crash", ("gamma", "shop:db")),),
         edited_rules={
             "shop:db": replace(
-                _pinned("gamma"), running_failure_strategy=RunningFailureStrategy.RESTART_APPLICATION
+                _pinned("gamma"),
+                running_failure_strategy=RunningFailureStrategy.RESTART_APPLICATION,
             )
         },
     ),

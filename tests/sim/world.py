@@ -113,11 +113,7 @@ class World:
         has_machines: bool = False,
     ) -> None:
         self._rng = Random(seed)
-        self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
-        self.workload = workload or self._random_workload(seed)
-        if self.plan.may_be_silent:  # there is no master without enough agents
-            self.workload = replace(self.workload, quorum=None)
-        self.plan = with_lasting_faults(self.plan, self.workload, seed)
+        self._generate(seed, plans, workload)
         self._only = only
         self._trace = trace
         self.scheduler = Scheduler()
@@ -165,6 +161,16 @@ class World:
         self.probes = SimulatedProbes(self._rng, self.scheduler, self.conditions.is_cut, self.hosts)
         self.clones = Clones(seed, self.scheduler, network, self.hosts, self.probes, self.plan)
         self._checks = Checks(seed, self.scheduler, self.hosts, self.workload)
+
+    def _generate(
+        self, seed: int, plans: Callable[[Random], Plan], workload: Workload | None
+    ) -> None:
+        """Set `plan` and `workload`, which depend on each other."""
+        self.plan: Plan = with_core(with_flood(plans(self._rng), seed), seed)
+        self.workload: Workload = workload or self._random_workload(seed)
+        if self.plan.may_be_silent:  # there is no master without enough agents
+            self.workload = replace(self.workload, quorum=None)
+        self.plan = with_lasting_faults(self.plan, self.workload, seed)
 
     def _random_workload(self, seed: int) -> Workload:
         names = tuple(self.plan.lists)
@@ -231,6 +237,15 @@ class World:
         if conflicts(self.hosts, self.workload):
             self.operators.issue(self._rng.choice(self._live_hosts()), recorded.Action.CONCILIATE)
             self._check()
+        self._play_final_events()
+        for host in self.hosts.values():
+            if host.agent is not None and is_reconciled(host.agent):
+                check_equivalence(host.agent)
+        if names := unexplained(self.hosts, self.workload, self.history):
+            raise InvariantError("a warning names each program that is down", ", ".join(names))
+
+    def _play_final_events(self) -> None:
+        """Disturb the settled cluster once or twice more, and check it each time."""
         if self.workload.edited_rules:
             self._change_rules()
         if self.plan.final_event or self.workload.edited_rules:
@@ -239,11 +254,6 @@ class World:
         if self.plan.absent and self.plan.has_late_return:
             self._bring_back(self.hosts[self.plan.absent])
             self._check()
-        for host in self.hosts.values():
-            if host.agent is not None and is_reconciled(host.agent):
-                check_equivalence(host.agent)
-        if names := unexplained(self.hosts, self.workload, self.history):
-            raise InvariantError("a warning names each program that is down", ", ".join(names))
 
     def _check(self) -> None:
         """Wait for the end of all outages, and check the cluster once it has settled."""
