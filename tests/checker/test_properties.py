@@ -494,7 +494,8 @@ def test_service_must_return_after_an_outage_unless_it_has_a_restart_limit(
 def test_replaced_copy_must_stop_when_its_host_returns(
     old_s: float, new_s: float, violations: set[str]
 ) -> None:
-    history = Builder({DB: rule()})
+    history = Builder({DB: rule(), WEB: rule()})
+    history.run(WEB, "gamma", 1)  # otherwise a restart of the application could explain a stop
     history.fault(FaultKind.UNREACHABLE, "alpha", 100, 120)
     history.declare_lost("alpha", 105)
     for host, start_s, end_s in (("alpha", 1, old_s), ("beta", 106, new_s)):
