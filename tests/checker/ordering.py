@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Final
 
 from supvisors.model import StartingFailureStrategy
@@ -9,8 +10,8 @@ from tests.checker.causes import ORDERED, Cause, Causes, Kind
 from tests.checker.failures import HOST_ENDINGS, must_restart
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run, application_of
 from tests.checker.report import Exemption, Property, Report, Violation
-from tests.checker.safety import agent_starts, partition
-from tests.checker.slots import Cluster, Slot
+from tests.checker.safety import PAUSE_TOLERANCE, agent_starts, partition
+from tests.checker.slots import Cluster, Slot, back_off_s
 
 _TOO_LATE: Final = "started together with it, or later"
 
@@ -155,13 +156,28 @@ def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) 
     if any(slot.ready_s(each) <= at_s and each.end_s >= run.start_s for each in slot.runs):
         return ""
     if run.is_alive(at_s) and run.stopping_s > at_s:
-        return "was still starting" if at_s < slot.overdue_s(run) else ""
+        has_failed = slot.overdue_s(run) <= at_s or _is_retried_alone(slot, runs, found)
+        return "" if has_failed else "was still starting"
     hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
     is_interrupted = run.end_s < before_s and run.ending in HOST_ENDINGS
     can_run = any(not cluster.timeline.has_fault(host, run.end_s, at_s) for host in hosts)
     if slot.rule.wait_exit and is_interrupted and can_run and not slot.disabled.possibly_set(at_s):
         return "was interrupted and had to run again"
     return ""
+
+
+def _is_retried_alone(slot: Slot, runs: list[Run], found: list[Cause]) -> bool:
+    """Return whether a slot that blocks nothing has had a back-off in this application start.
+
+    It has then failed, and its further attempts delay no later program.
+    """
+    since_s = max((cause.at_s for cause in found), default=NEVER)
+    return not is_blocking(slot) and any(
+        previous.has_failed
+        and previous.start_s >= since_s
+        and run.start_s - previous.end_s >= back_off_s(1) * PAUSE_TOLERANCE
+        for previous, run in pairwise(runs)
+    )
 
 
 def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> bool:

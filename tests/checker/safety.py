@@ -14,7 +14,7 @@ from tests.checker.slots import Cluster, Slot, back_off_s
 #: A run that lasts this long resets the back-off (docs/applications.md).
 UPTIME_RESET_S: Final = 600.0
 #: The master measures a pause on its own clock, which may run fast.
-_PAUSE_TOLERANCE: Final = 0.95
+PAUSE_TOLERANCE: Final = 0.95
 
 
 def agent_starts(cluster: Cluster) -> Iterator[tuple[Slot, Run]]:
@@ -64,7 +64,7 @@ def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report)
         pause_s = max(pauses_s.values())
         pauses_s.clear()
         kind = ""
-        if pause_s < back_off_s(attempts) * _PAUSE_TOLERANCE:
+        if pause_s < back_off_s(attempts) * PAUSE_TOLERANCE:
             kind = "back-off"
         if slot.rule.restart_limit is not None and attempts >= slot.rule.restart_limit:
             kind = "restart-limit"

@@ -417,6 +417,20 @@ def test_missing_start_is_pending_until_the_deadline_and_a_late_start_is_a_viola
     assert history.violations() == {"convergence/unsettled"}
 
 
+@pytest.mark.parametrize(
+    ("is_required", "pause_s", "violations"),
+    [(False, 1.0, set()), (False, 0.1, {"order/start"}), (True, 1.0, {"order/start"})],
+)
+def test_later_program_need_not_wait_for_an_optional_init_job_after_its_back_off(
+    is_required: bool, pause_s: float, violations: set[str]
+) -> None:
+    history = Builder({JOB: rule(required=is_required, wait_exit=True), DB: rule(2)})
+    history.run(JOB, "alpha", 1, 5, Ending.CRASHED)
+    history.run(JOB, "beta", 5 + pause_s, 20, Ending.COMPLETED)
+    history.run(DB, "alpha", 10)
+    assert history.violations() == violations
+
+
 # --- availability -----------------------------------------------------------------------------
 
 
