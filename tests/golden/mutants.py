@@ -1122,6 +1122,9 @@ MUTANTS = (
         "preferred += _places_after_failure(cluster, application, slots)",
         "pass",
     ),
+    Mutant(
+        "reconcile", "sick_home_after_back_off", " or _is_retried_in_new_home(outcome.status)", ""
+    ),
     # A replaced copy is stopped when its host returns.
     Mutant("reconcile", "replaced_copy_returns", "if works or", "if False and"),
     Mutant(

@@ -246,13 +246,18 @@ def _apply_start_order(
         if status is not None:
             outcome = replace(outcome, status=status)
             result[index] = outcome
-        if outcome.status.state in IN_PROGRESS:
+        if outcome.status.state in IN_PROGRESS or _is_retried_in_new_home(outcome.status):
             others.in_progress = others.in_progress or outcome
         elif _blocks_later_programs(outcome):
             others.failed = others.failed or outcome
             if outcome.slot.rule.wait_exit and not _is_switched_off_job(outcome):
                 others.failed_job = others.failed_job or outcome
     return result
+
+
+def _is_retried_in_new_home(status: Status) -> bool:
+    # The later programs were stopped for this attempt, so they start after it.
+    return status.reason is Reason.RETRYING and status.cause.kind is CauseKind.HOME_FAILED
 
 
 def _is_stopping(outcome: Outcome) -> bool:
