@@ -57,8 +57,8 @@ def test_warns_about_a_host_that_was_shut_down_until_it_is_marked_absent() -> No
     it.handle_input(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(GAMMA_OFF,)))
     it.peers["gamma"].heartbeats = False
     it.seconds(6)
-    assert "gamma is SILENT: its supervisord was shut down" in warnings(it)
-    assert "or run 'supvisors absent gamma' if the host is meant to stay off" in warnings(it)
+    assert "gamma is SILENT: its supervisord was shut down. Hint" in warnings(it)
+    assert "stay off, run 'supvisors absent gamma' to clear this warning" in warnings(it)
     it.handle_input(SetAbsence("gamma"))
     assert warnings(it) == ""
 

@@ -44,13 +44,14 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     number of hosts needed to elect a master), as long as three voting hosts remain. The mark is
     removed when the host returns.
 
-    A host marks itself as absent when its supervisord shuts down cleanly. Use this command for a
-    host that went down without doing so, and is shown as SILENT.
+    A host marks itself as absent when its supervisord shuts down cleanly. It still causes a warning
+    until you confirm with this command that it is meant to stay off. You can also use this command
+    for a host that went down without a clean shutdown.
     """
     with connected(conf, hosts=[address]) as supervisord:
         done = server.call_rpc(supervisord, "absent", address)
     text = (
-        f"{address} is marked as absent, and does not count for the quorum (the hosts needed to "
-        "elect a master) until it returns"
+        f"{address} is marked as absent until it returns. It does not count for the quorum (the "
+        "hosts needed to elect a master), unless that would leave fewer than three voting hosts"
     )
     print_result("absent", done, text, as_json)

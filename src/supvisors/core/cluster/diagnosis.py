@@ -252,9 +252,9 @@ def _about_missing(
             yield Finding(warning, cause, f"host:{name}", title, warning, HealthLevel.PROGRESSING)
         case _ if absences.has_left(name):
             warning = (
-                f"{name} is {peer.state.name}: its supervisord was shut down ({silence}). Hint: "
-                f"start supervisord on that host, or run 'supvisors absent {name}' if the host is "
-                "meant to stay off"
+                f"{name} is {peer.state.name}: its supervisord was shut down. Hint: start "
+                "supervisord on that host. If the host is meant to stay off, run "
+                f"'supvisors absent {name}' to clear this warning"
             )
             reason = "its supervisord was shut down. Start it again, unless it is meant to stay off"
             yield _host_down(name, "down", warning, reason, mark_absent)
