@@ -77,7 +77,7 @@ def a_failed_start_tries_the_next_host(hosts: Cluster) -> None:
     runs(hosts, "shop:web", ["beta"])
     runs(hosts, "shop:db", ["gamma"])
     why = str(hosts.by_name["gamma"].rpc().supvisors.why("shop:web"))
-    assert "could not start it" in why
+    assert "failed to run it" in why
     assert "is not executable" in why
 
 

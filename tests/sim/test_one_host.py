@@ -366,7 +366,7 @@ def test_a_moved_program_keeps_its_failover(cluster: Cluster) -> None:
 
 def test_a_move_falls_back_and_fails_if_the_target_cannot_start_it(cluster: Cluster) -> None:
     result = cluster.do("move_process", "shop:broken", "gamma", True)
-    assert "runs on alpha instead of gamma, because gamma could not start it" in result
+    assert "runs on alpha instead of gamma, because gamma failed to run it" in result
     after = cluster.pids("shop:broken")
     cluster.pass_time()
     assert cluster.pids("shop:broken") == after != {}

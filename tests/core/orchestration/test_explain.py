@@ -109,7 +109,7 @@ def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
         "no host can run it: a is not among the addresses in its rule; b is not running; "
         "c is drained; "
         "d does not have the program; e is loaded with 70 %, and 40 % more is asked; "
-        "f could not start it"
+        "f failed to run it"
     )
 
 

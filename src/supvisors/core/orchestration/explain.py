@@ -504,7 +504,7 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
     if found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
         return _UNAVAILABLE[known.state]
     if found is Obstacle.FAILED:
-        return f"could not start it{_start_error(slot, host)}"
+        return f"failed to run it{_start_error(slot, host)}"
     if found is Obstacle.DRAINED:
         return "is drained"
     if host not in slot.candidates:
