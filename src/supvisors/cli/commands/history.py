@@ -43,7 +43,7 @@ def history(
 
     Each line shows the time, the subject, the event and its cause, oldest first. The history covers
     hosts, master elections, plans, conflicts and operator commands. An automatic restart that keeps
-    recurring is listed five times. To include every state change of programs, use
+    recurring is listed at most five times. To include every state change of programs, use
     'supvisors events --since 8h'.
     """
     entries = server.call(conf, "get_history", _age_s(as_since(since)))
