@@ -42,6 +42,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "host lost": _Template(
         "loss", "{address}", "is lost; it was running {processes}", is_failure=True
     ),
+    "host has shut down": _Template("loss", "{address}", "has shut down"),
     "process presumed ended": _Template(PROCESS_KIND, "{process}", "{to}", "{why}"),
     "a host's agent restarted": _Template("address", "{address}", "its agent restarted"),
     "supervisord is shutting down or reloading": _Template(
@@ -100,6 +101,10 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "process declared FATAL": _Template(
         "plan", "{process}", "was marked FATAL", "{why}", is_failure=True
     ),
+    "a program keeps failing": _Template(
+        "plan", "{process}", "is being retried", "{why}", is_failure=True
+    ),
+    "a program has started after retries": _Template("plan", "{process}", "has started"),
     "conflict detected": _Template(
         "conflict", "{process}", "runs on more hosts than its rule allows", is_failure=True
     ),

@@ -12,10 +12,12 @@ import pytest
 
 from supvisors.core.dry_run import DryRunOutcome, try_loss
 from supvisors.core.messages import RequestAction
+from supvisors.core.outputs import LogEntry
 from supvisors.model import ApplicationRule, Distribution, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
+from tests.core.stage import of
 
 WEB = "shop:web"
 SERVICE = ProcessRule(
@@ -54,6 +56,47 @@ def test_service_that_never_starts_has_one_lasting_warning() -> None:
     ]
     assert states == {"OPERATION"}
     assert starts == 2 * len((1, 1, 2, 4, 8, 16, 30, 30))
+
+
+def logged(it: ManagedCluster, *words: str) -> list[str]:
+    reasons = (each.reason for each in of(LogEntry, it.outputs))
+    return [each for each in reasons if any(word in each for word in words)]
+
+
+def test_log_has_one_entry_for_all_retries_and_one_for_the_recovery() -> None:
+    it = never_starting()
+    it.run_for(120)
+    it.refuses = {}
+    it.run_for(30)
+    assert logged(it, "program", "FATAL") == [
+        "a program keeps failing",
+        "a program has started after retries",
+    ]
+
+
+def test_log_reports_repeated_crashes() -> None:
+    it = ManagedCluster({WEB: SERVICE})
+    for _ in range(2):
+        it.execute_all()
+        it.report_states(WEB, "beta", S.EXITED, expected=False)
+    assert logged(it, "program") == ["a program keeps failing"]
+
+
+def test_log_does_not_report_a_shutdown_as_a_loss() -> None:
+    it = ManagedCluster({WEB: SERVICE})
+    it.handle_input(it.peers["gamma"].ticked(1, leaving="supervisord"))
+    it.lose("gamma")
+    assert logged(it, "host lost", "host has shut down") == ["host has shut down"]
+
+
+def test_log_does_not_report_a_start_as_finished_if_a_failover_continues_it() -> None:
+    it = ManagedCluster({WEB: SERVICE, "shop:db": replace(SERVICE, start_sequence=2)})
+    it.execute_all()
+    it.forget()
+    shut_down(it, "beta", "shop:db", WEB)
+    assert logged(it, "a plan has ended") == []
+    it.execute_all()
+    assert logged(it, "a plan has ended") != []
 
 
 def test_why_gives_the_last_error_and_the_time_of_the_next_attempt() -> None:

@@ -267,13 +267,11 @@ class HostLosses:
     def _apply(self, peer: Address, lost: HostLost) -> None:
         self.known[peer.name] = lost
         self._lost |= peer.as_set
-        self._outbox.note(
-            "host lost",
-            ("address", peer.name),
-            ("processes", _present_names(lost)),
-            ("shut_down", lost.left),
-            level="warn",
-        )
+        if lost.left:
+            self._outbox.note("host has shut down", ("address", peer.name))
+        else:
+            facts = ("address", peer.name), ("processes", _present_names(lost))
+            self._outbox.note("host lost", *facts, level="warn")
         # An agent that starts after the loss, or gets a second record of it, sees no change.
         shown = {each for each in self._processes.known_to(peer) if each.is_alive_at(peer)}
         touched = self._processes.replace(peer, lost.processes)

@@ -382,9 +382,8 @@ class PeerCalls:
         self.load -= self._waiting[pending.address] <= LOAD_PER_ADDRESS
         self._waiting[pending.address] -= 1
         if response.fault and not pending.is_read:
-            self._outbox.note(
-                "command failed", ("id", response.call_id), ("why", response.text), level="warn"
-            )
+            facts = ("address", pending.address.name), ("id", response.call_id)
+            self._outbox.note("command failed", *facts, ("why", response.text), level="warn")
         pending.outcome(response)
 
 

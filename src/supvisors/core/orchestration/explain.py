@@ -292,7 +292,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
         policy=_policy(slot.rule, status.reason),
-        last_failure=_failure(outcome),
+        last_failure=last_failure(outcome),
         next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",
         restart_limit=slot.rule.restart_limit,
         not_automatic=_why_not_automatic(slot.rule),
@@ -317,7 +317,7 @@ def _policy(rule: ProcessRule, reason: Reason) -> str:
     return failure_policy(rule)
 
 
-def _failure(outcome: Outcome) -> str:
+def last_failure(outcome: Outcome) -> str:
     """Return a phrase for the latest failure of a program that has failed repeatedly."""
     slot = outcome.slot
     run = slot.run

@@ -12,6 +12,7 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
     FAILURES,
+    RETRIES,
     UNSETTLED,
     Cluster,
     Outcome,
@@ -40,6 +41,7 @@ class _Plan:
         action: "start" or "stop", for the slot that changed last.
         failure: why the first slot that failed did so.
         overridden_by: a later command that has taken slots from it.
+        is_continued: another plan has taken over a slot that was still starting or stopping.
     """
 
     cause: Cause
@@ -49,6 +51,7 @@ class _Plan:
     action: str = ""
     failure: str = ""
     overridden_by: Cause | None = None
+    is_continued: bool = False
 
 
 class Plans:
@@ -59,6 +62,8 @@ class Plans:
         self._plans: dict[tuple[Cause, str], _Plan] = {}
         self._plan_of: dict[Key, _Plan] = {}
         self._changed: dict[_Plan, None] = {}
+        #: The slots that are being retried. Their attempts form no plans.
+        self._retried: set[Key] = set()
 
     def update_slot(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
         """Add a program to the plan that is starting or stopping it, or remove it when done.
@@ -71,14 +76,30 @@ class Plans:
         previous = self.forget(slot.key)
         if previous is not None:
             _conclude(cluster, previous, outcome)
+        self._log_retries(outcome)
         if status.state not in UNSETTLED or status.cause.kind in _LOCAL_CAUSES:
             return
         key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
         plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
+        if previous is not None and previous is not plan:
+            previous.is_continued = True
         plan.slots[slot.key] = outcome
         plan.action = _action_of([outcome])
         self._plan_of[slot.key] = plan
         self._changed[plan] = None
+
+    def _log_retries(self, outcome: Outcome) -> None:
+        slot = outcome.slot
+        status = outcome.status
+        name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
+        if status.reason in RETRIES and slot.key not in self._retried:
+            self._retried.add(slot.key)
+            facts = ("process", name), ("why", explain.last_failure(outcome))
+            self._outbox.note("a program keeps failing", *facts, level="warn")
+        elif slot.key in self._retried and status.state not in (*UNSETTLED, *FAILURES):
+            self._retried.remove(slot.key)
+            if status.state is State.READY:
+                self._outbox.note("a program has started after retries", ("process", name))
 
     def forget(self, key: Key) -> _Plan | None:
         """Remove a program from its group of starts or stops (its plan), and return that plan."""
@@ -108,7 +129,7 @@ class Plans:
             self._note("a plan was overridden", plan, explain.describe(plan.overridden_by))
         elif plan.failure:
             self._note("a plan has failed", plan, plan.failure)
-        else:
+        elif not plan.is_continued:
             self._note("a plan has ended", plan)
 
     def _note(self, reason: str, plan: _Plan, text: str = "") -> None:

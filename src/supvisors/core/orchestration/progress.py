@@ -36,7 +36,6 @@ class _Mark(Enum):
     ORDERED_START = auto()
     ORDERED_STOP = auto()
     DUE = auto()
-    RETRY = auto()
     RUNNING = auto()
     NOT_READY = auto()
     COMPLETED = auto()
@@ -137,16 +136,17 @@ class ProgressTracker:
             if is_current or outcome.status.reason in _RECORDED_FAILURES
         }
         if not fatal or _Mark.RUNNING in marked:
-            if _Mark.RETRY not in marked:
-                self._fatal.discard(name)
+            self._fatal.discard(name)
             # Until a start that is due shows, the state from before the failure would reappear.
             if not (is_current and _Mark.DUE in marked):
                 self._processes.override(name, "")
             return
-        why = explain.explain(cluster, fatal[min(fatal)])
+        first = fatal[min(fatal)]
+        why = explain.explain(cluster, first)
         self._processes.override(name, why)
-        if name not in self._fatal:
-            self._fatal.add(name)
+        is_new = name not in self._fatal
+        self._fatal.add(name)
+        if is_new and first.status.reason not in RETRIES:  # those are logged once, by `Plans`
             facts = ("process", name), ("why", why)
             self._outbox.note("process declared FATAL", *facts, level="warn")
 
@@ -163,8 +163,6 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         yield _Mark.ORDERED_STOP if status.state in BEING_STOPPED else _Mark.ORDERED_START
     if status.state in (State.STARTABLE, State.STARTING) or status.reason is Reason.RETRYING:
         yield _Mark.DUE
-    if status.reason in RETRIES:
-        yield _Mark.RETRY
     if status.reason is Reason.COMPLETED:
         yield _Mark.COMPLETED
     elif slot.replica and status.state in (State.READY, State.OUTDATED):
