@@ -477,6 +477,7 @@ class Causes:
             is_older
             or slot.overdue_s(run) <= run.stopping_s
             or bool(run.lapses)
+            or (cluster.is_colocated(slot) and not self._is_known_to_run(slot, run, run.stopping_s))
             or any(each.has_failed for each in slot.duplicates(other))
         )
 

@@ -1173,6 +1173,7 @@ MUTANTS = (
         "return run  # the application has moved",
         "pass  # the application has moved",
     ),
+    Mutant("reconcile", "replaced_colocated_while_starting", "if may_split and", "if False and"),
     # New rules do not act on old failures.
     Mutant("status", "new_rules_restart_application", " and not cluster.predates_rules(run)", ""),
     Mutant("rounds", "new_rules_stop_application", " and not cluster.predates_rules(run)", ""),

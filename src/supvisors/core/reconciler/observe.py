@@ -155,14 +155,18 @@ def _rejoin(
     has_survived = before.is_presumed and run.is_active and run.round >= record.retry_round
     if not has_survived or record.cause.kind not in _FAILOVERS:
         return run
-    if application.rule.is_colocated and cluster.conciliation_strategy is None:
-        home = place_of(cluster, application, run.address)
-        for slot in application.slots:
-            other = slot.run and _update(cluster, slot, slot.run)
-            is_working = other and other.is_active and other.has_started and not other.was_late
-            if other and is_working and place_of(cluster, application, other.address) != home:
-                return run  # the application has moved, and must not be split
+    is_kept_together = application.rule.is_colocated and cluster.conciliation_strategy is None
+    if is_kept_together and works_elsewhere(cluster, application, run.address):
+        return run  # the application has moved, and must not be split
     return replace(run, round=record.round)
+
+
+def works_elsewhere(cluster: Cluster, application: Application, host: str) -> bool:
+    """Return whether a program of a colocated application has started outside a host's place."""
+    home = place_of(cluster, application, host)
+    runs = (_update(cluster, slot, slot.run) for slot in application.slots if slot.run)
+    working = (run for run in runs if run.is_active and run.has_started and not run.was_late)
+    return any(place_of(cluster, application, run.address) != home for run in working)
 
 
 def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:

@@ -40,6 +40,7 @@ from supvisors.core.reconciler.observe import (
     is_superseded,
     observe,
     with_self_fence,
+    works_elsewhere,
 )
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
 from supvisors.core.records import APPLICATION_STARTS, Assignment, Cause, CauseKind, RunRecord
@@ -455,7 +456,7 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
     ]
     strategy = cluster.conciliation_strategy
     if strategy is None:
-        return _stop_replaced_copy(cluster, outcome, copies)
+        return _stop_replaced_copy(cluster, application, outcome, copies)
     if len(copies) < 2 or strategy is ConciliationStrategy.USER:
         return outcome
     if slot.desired.is_disabled and strategy is not ConciliationStrategy.STOP:
@@ -470,10 +471,13 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
     return _request_stop(cluster, outcome, copies, cause)
 
 
-def _stop_replaced_copy(cluster: Cluster, outcome: Outcome, copies: list[RunRecord]) -> Outcome:
+def _stop_replaced_copy(
+    cluster: Cluster, application: Application, outcome: Outcome, copies: list[RunRecord]
+) -> Outcome:
     """Stop the copies that a master has replaced, or else a replacement that has failed.
 
-    A replacement that is still starting decides nothing yet.
+    A replacement that is still starting decides nothing yet. It is stopped if a colocated
+    application has kept its old home, because it would split that application.
     """
     slot = outcome.slot
     run = slot.run
@@ -481,6 +485,9 @@ def _stop_replaced_copy(cluster: Cluster, outcome: Outcome, copies: list[RunReco
     if run is None or not replaced:
         return outcome
     cause = Cause(kind=CauseKind.HOST_RECONNECTED, address=replaced[0].address)
+    may_split = application.rule.is_colocated and not run.has_started
+    if may_split and not works_elsewhere(cluster, application, cause.address):
+        return _request_stop(cluster, outcome, [run], cause)
     reported = slot.reported(run)
     is_unhealthy = reported is not None and reported.health is HealthState.UNHEALTHY
     if run in copies and (is_unhealthy or outcome.own_status.state is State.FAILED):
