@@ -43,6 +43,9 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
         assignment = Assignment(slot.namespec, slot.replica, run)
     else:
         assignment = _adopt(application, slot, previous, updated, found)
+        is_restored = any(r.is_replaced and is_same_run(r, assignment.run) for r in updated)
+        if is_restored and updated[0].is_presumed:  # the old copy replaces its lost replacement
+            updated[0] = as_replaced(cluster, updated[0])
     others = tuple(
         each
         for each in (*updated, *found)
@@ -318,6 +321,15 @@ def _adopt(
         run = replace(run, is_replaced=False, replaced_after_ms=0)
         return Assignment(slot.namespec, slot.replica, run, restart_attempts=attempts)
     return assignment if assigned is assignment.run else replace(assignment, run=assigned)
+
+
+def as_replaced(cluster: Cluster, run: RunRecord) -> RunRecord:
+    """Mark a lost run as replaced, and record for how long its host has been silent."""
+    contact_s = cluster.host(run.address).contact_s
+    if run.is_replaced or contact_s is None:
+        return replace(run, is_replaced=True)
+    silent_ms = max(1, round((cluster.now_s - contact_s) * 1000))
+    return replace(run, is_replaced=True, replaced_after_ms=silent_ms)
 
 
 def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord) -> bool:

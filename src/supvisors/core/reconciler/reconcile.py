@@ -35,6 +35,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.observe import (
+    as_replaced,
     fenced_s,
     is_moved_away,
     is_superseded,
@@ -615,7 +616,7 @@ def _start(
             slot.namespec,
             slot.replica,
             with_self_fence(slot, run, slot.rule.self_fence),
-            others=tuple(_replaced(cluster, each) for each in earlier if each.is_presumed),
+            others=tuple(as_replaced(cluster, each) for each in earlier if each.is_presumed),
             failed_hosts=attempt.failed_hosts,
             restart_attempts=attempt.restart_attempts,
             halted_at=previous.halted_at if previous is not None else 0,
@@ -625,15 +626,6 @@ def _start(
         status = own_status(cluster, application, slot)
         result[index] = Outcome(slot, status, status)
     return planned, result
-
-
-def _replaced(cluster: Cluster, run: RunRecord) -> RunRecord:
-    """Mark a lost run as replaced, and record for how long its host has been silent."""
-    contact_s = cluster.host(run.address).contact_s
-    if run.is_replaced or contact_s is None:
-        return replace(run, is_replaced=True)
-    silent_ms = max(1, round((cluster.now_s - contact_s) * 1000))
-    return replace(run, is_replaced=True, replaced_after_ms=silent_ms)
 
 
 def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:
