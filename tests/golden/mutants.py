@@ -1175,6 +1175,7 @@ MUTANTS = (
     ),
     Mutant("reconcile", "replaced_colocated_while_starting", "if may_split and", "if False and"),
     Mutant("observe", "replaced_copy_replaces_lost_copy", "if is_restored and", "if False and"),
+    Mutant("observe", "replaced_manual_start", " and run.generation < cause.timestamp", ""),
     # New rules do not act on old failures.
     Mutant("status", "new_rules_restart_application", " and not cluster.predates_rules(run)", ""),
     Mutant("rounds", "new_rules_stop_application", " and not cluster.predates_rules(run)", ""),

@@ -27,7 +27,6 @@ _PROGRESS: Final = {
 }
 _ENDING: Final = 3
 _FAILOVERS: Final = (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN, CauseKind.HOST_RETURNED)
-_LOCAL_STARTS: Final = (CauseKind.MANUAL_START, CauseKind.AUTOSTART)
 
 
 def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
@@ -273,10 +272,20 @@ def _new_record(
         is_new = application.is_managed or slot.assignment is not None
         generation = (generation or slot.desired.generation) if is_new else 0
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
-    if run.origin is Origin.MASTER and slot.run and slot.run.cause.kind not in _LOCAL_STARTS:
+    if run.origin is Origin.MASTER and slot.run and not _is_local_duplicate(slot.run, run):
         record = replace(record, is_replaced=True)  # another master has started this copy
     record = _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
     return _update(cluster, slot, record)
+
+
+def _is_local_duplicate(assigned: RunRecord, run: Run) -> bool:
+    """Return whether the assigned run may have been started locally while `run` was alive.
+
+    A run with the generation of a manual start was started later, as its replacement.
+    """
+    cause = assigned.cause
+    is_manual = cause.kind is CauseKind.MANUAL_START and run.generation < cause.timestamp
+    return is_manual or cause.kind is CauseKind.AUTOSTART
 
 
 def with_self_fence(slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
