@@ -8,7 +8,15 @@ import msgspec
 import pytest
 
 from supvisors.config.hooks import parse_hook
-from supvisors.model import Body, HealthState, HealthStatus, ProcessState, ProcessStatus
+from supvisors.model import (
+    ApplicationState,
+    ApplicationStatus,
+    Body,
+    HealthState,
+    HealthStatus,
+    ProcessState,
+    ProcessStatus,
+)
 from supvisors.web.feed.messages import subject_of
 from supvisors.web.hooks.damping import Damper, RecentFailures
 from supvisors.web.hooks.notification import Notification
@@ -77,6 +85,15 @@ def test_a_recovery_after_quick_retries_is_reported_within_a_minute() -> None:
     receiver.change("web", ["STARTING", "RUNNING"])
     receiver.wait(60)
     assert receiver.sent[-1].text.startswith("shop:web is RUNNING [")
+
+
+def test_a_first_major_failure_is_reported_while_an_optional_program_keeps_failing() -> None:
+    receiver = Receiver(on="application")
+    for _ in range(20):
+        receiver.crash(1)
+        receiver.report(ApplicationStatus("shop", ApplicationState.RUNNING, False, True))
+    receiver.report(ApplicationStatus("shop", ApplicationState.RUNNING, True, True))
+    assert receiver.sent[-1].data["body"]["major_failure"]
 
 
 def test_a_stop_of_a_failing_program_is_reported_at_once() -> None:

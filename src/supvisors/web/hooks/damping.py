@@ -115,14 +115,17 @@ class Damper:
         repeats.latest = notification
         if not is_match:
             return None
-        if is_damped and subject.state in repeats.states:
+        # An application stays RUNNING when a required program fails.
+        is_major = notification.data.get("body", {}).get("major_failure")
+        state = f"{subject.state} major_failure" if is_major else subject.state
+        if is_damped and state in repeats.states:
             if repeats.is_announced:
                 repeats.suppressed += 1
                 return None
             repeats.is_announced = True
             note = f"a program of {subject.application} keeps failing; repeats are suppressed"
             return replace(notification, text=f"{notification.text} [{note}]")
-        repeats.states.add(subject.state)
+        repeats.states.add(state)
         return _with_count(notification, repeats, 1 + repeats.suppressed)
 
     def settled(self, now_ms: int) -> Iterator[Notification]:
