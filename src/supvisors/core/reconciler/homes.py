@@ -393,11 +393,8 @@ def failed_homes(
             continue
         if is_superseded(application, slot, run) or run.generation < slot.desired.generation:
             continue
-        if (
-            cluster.predates_rules(run)
-            or status.cause.at_a_time
-            or not is_retried(slot, status.cause)
-        ):
+        is_rolling = status.cause.at_a_time and not run.is_retry
+        if cluster.predates_rules(run) or is_rolling or not is_retried(slot, status.cause):
             continue
         home = place_of(cluster, application, run.address)
         if home not in occupied(cluster, application, slots)[:1] and live:
