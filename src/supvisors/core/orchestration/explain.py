@@ -85,7 +85,8 @@ _UNHEALTHY: Final = (
     "is left running, and restarted again within ten minutes"
 )
 _KEEPS_TRYING: Final = (
-    _ERRORS + ". Once it is fixed, it starts by itself, or at once with 'supvisors start {name}'"
+    f"{_ERRORS}. Once it is fixed, it starts by itself. 'supvisors start {{name}}' tries at once, "
+    "and 'supvisors stop {name}' ends the attempts"
 )
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
@@ -310,7 +311,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
 
 def _policy(rule: ProcessRule, reason: Reason) -> str:
     """Return a "because ..." phrase for what follows a failure with the given reason."""
-    if rule.is_service and reason is Reason.HOST_SHUT_DOWN:
+    if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:
         return "because no other host can run it"
     if rule.is_service and reason is Reason.CRASHED:
         return "because it never became ready, and its starting_failure_strategy is STOP"
