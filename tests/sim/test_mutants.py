@@ -138,7 +138,7 @@ BLOCKED_FOR_A_WHILE: Final = Scenario(
     commands=((30.0, "alpha", Action.START_APPLICATION, "base"),),
 )
 ALWAYS_HANGS: Final = Scenario(
-    rules={"shop:db": replace(rule("gamma"), liveness=LIVENESS)},
+    rules={"shop:db": replace(rule("gamma", strategy=Strategy.CONTINUE), liveness=LIVENESS)},
     programs={"shop:db": Program(hangs_after_s=(2.0, 2.0), stop_time_s=(8.0, 8.0))},
     commands=((1.0, "alpha", Action.UNDRAIN, "beta"),),
 )
@@ -315,6 +315,11 @@ PLUGIN_MUTANTS: Final = {
         "health/after-stop",
         replace(ALWAYS_HANGS, commands=((47.0, "alpha", Action.STOP, "shop:db"),)),
         (run_tracker.RunTracker, "stop_by_command", mutants.stop_unless_restarting),
+    ),
+    "never-gives-up-a-sick-host": (
+        "availability/down",
+        SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
+        (run_tracker, "HOST_FAILURES_MAX", 1_000_000),
     ),
 }
 
