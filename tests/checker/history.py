@@ -429,6 +429,10 @@ class SupervisordRecorder:
         """
         self._is_shutting_down = True
 
+    def booted(self) -> None:
+        """Record the start of a supervisord. The last one may have been killed in a shutdown."""
+        self._is_shutting_down = False
+
     def _in_context(self, run: Run, ending: Ending) -> Ending:
         if ending not in (Ending.COMPLETED, Ending.CRASHED):
             return ending
