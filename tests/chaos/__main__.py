@@ -30,7 +30,10 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the hosts are removed
     until_s = time.monotonic() + args.seconds
     numbers = itertools.count() if args.storm is None else itertools.repeat(args.storm)
-    storms = (Storm.generate(args.seed, n, layout, args.faults, args.commands) for n in numbers)
+    storms = (
+        Storm.generate(args.seed, number, layout, args.faults, args.commands, run_s=args.seconds)
+        for number in numbers
+    )
     print(DEADLINES, flush=True)
     verdicts: list[Verdict] = []
     while not verdicts or time.monotonic() < until_s:
@@ -64,7 +67,7 @@ def _run_cluster(layout: Layout, storms: Iterator[Storm], until_s: float) -> Ver
 
 def _run_storm(runner: Runner, storm: Storm) -> Verdict:
     print(f"seed {storm.seed}, storm {storm.number}, at {time.monotonic():.2f} s")
-    print("\n".join(f"  {fault}" for fault in storm.faults), flush=True)
+    print("\n".join(f"  {fault}" for fault in (*storm.faults, *storm.lasting_faults)), flush=True)
     transcript = runner.testbed.operators.transcript
     transcript.clear()
     verdict = runner.run(storm)

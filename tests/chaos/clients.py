@@ -48,6 +48,7 @@ class Client(Follower):
     def __init__(self, name: str, net: Net, host: str, directory: Path) -> None:
         inside = ("ip", "netns", "exec", net.space(host), sys.executable, str(_SCRIPT))
         super().__init__(name, inside, EVENT_PORT, directory)
+        self.host = host
         self.received: _Output = _Output()
         self._joined_s = math.inf
 

@@ -8,6 +8,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from supvisors.model import RunningFailureStrategy
+from tests.chaos.workload import NOT_RESTARTED, SERVICES
+from tests.checker.failures import RESTARTING
+
 #: All faults of a storm begin within this time.
 WINDOW_S: Final = 8.0
 DURATION_S: Final = (0.5, 15.0)
@@ -18,6 +22,13 @@ SECOND_FAULT: Final = 0.25
 #: The share of storms with a flood, unless it is the only selected kind of fault.
 FLOOD_SHARE: Final = 0.3
 CLOCK_OFFSETS_S: Final = (-300, -40, -3, 3, 40, 300)
+#: The first storm has lasting faults, and then one storm in this many, because they take minutes.
+LASTING_INTERVAL: Final = 4
+#: An outage takes this share of the run, up to a limit.
+OUTAGE_SHARE: Final = 0.4
+OUTAGE_MAX_S: Final = 240.0
+#: A program that cannot work fails before or after its `startsecs`.
+FAILS_AFTER_S: Final = (0.0, 2.0)
 
 
 class Kind(StrEnum):
@@ -25,6 +36,7 @@ class Kind(StrEnum):
 
     POWER_CUT = "power-cut"  # all its processes are killed at once
     REBOOT = "reboot"  # supervisord shuts down in order, and is started again
+    SYSTEMD_REBOOT = "systemd-reboot"  # likewise, but all its processes receive SIGTERM at once
     FROZEN = "frozen"
     UNPLUGGED = "unplugged"
     NO_INBOUND = "no-inbound"
@@ -53,6 +65,12 @@ class Kind(StrEnum):
 
     FLOOD = "flood"  # a member sends empty messages as fast as it can
 
+    RULES_APPLIED = "rules-applied"  # a program crashes, and `rules apply` changes its strategy
+    STAYS_SHUT_DOWN = "stays-shut-down"  # like SYSTEMD_REBOOT, but it does not boot
+    STAYS_POWERED_OFF = "stays-powered-off"
+    SICK_HOST = "sick-host"  # a service cannot work on the host on which it runs
+    OUTAGE = "outage"  # a service cannot work on any host, as if its database were down
+
 
 NETWORK_KINDS: Final = frozenset(
     {
@@ -67,6 +85,8 @@ NETWORK_KINDS: Final = frozenset(
 #: The faults that need more than one host.
 PEER_KINDS: Final = NETWORK_KINDS | {Kind.CLONED}
 SERVER_KINDS: Final = NETWORK_KINDS | {Kind.POWER_CUT, Kind.FROZEN}
+OFF_KINDS: Final = (Kind.STAYS_SHUT_DOWN, Kind.STAYS_POWERED_OFF)
+LASTING_KINDS: Final = frozenset({*OFF_KINDS, Kind.RULES_APPLIED, Kind.SICK_HOST, Kind.OUTAGE})
 
 
 @dataclass(frozen=True)
@@ -94,13 +114,42 @@ class PlannedFault:
         return f"+{self.at_s:.2f} s: {self.host} {self.kind}{peer} {detail}"
 
 
+@dataclass(frozen=True)
+class LastingFault:
+    """A fault during which the cluster must settle. An outage ends before that.
+
+    Attributes:
+        host: the host that stays off.
+        strategy: the new running failure strategy of `program`.
+        fails_after_s: how long each process of `program` runs.
+        duration_s: the length of an outage.
+    """
+
+    kind: Kind
+    host: str = ""
+    program: str = ""
+    strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
+    fails_after_s: float = 0.0
+    duration_s: float = 0.0
+
+    def __str__(self) -> str:
+        symptom = f", fails after {self.fails_after_s:.0f} s"
+        details = {
+            Kind.RULES_APPLIED: f" to {self.strategy.name}",
+            Kind.SICK_HOST: symptom,
+            Kind.OUTAGE: f" for {self.duration_s:.0f} s{symptom}",
+        }
+        return f"then: {self.host or self.program} {self.kind}{details.get(self.kind, '')}"
+
+
 def host_faults(
     seed: int, storm: int, hosts: Sequence[str], kinds: Sequence[Kind] = tuple(Kind)
 ) -> list[PlannedFault]:
     """Return the faults of the hosts in a storm, ordered by time."""
     rng = random.Random(f"{seed}/{storm}")
     possible = [kind for kind in kinds if len(hosts) > 1 or kind not in PEER_KINDS]
-    possible = [kind for kind in possible if kind not in (Kind.FLOOD, Kind.ROLE_CHANGED)]
+    separate = {Kind.FLOOD, Kind.ROLE_CHANGED, *LASTING_KINDS}
+    possible = [kind for kind in possible if kind not in separate]
     if not possible:
         return []
     faults = []
@@ -149,6 +198,41 @@ def role_faults(
         _fault(rng, rng.uniform(0, WINDOW_S), Kind.ROLE_CHANGED, host, hosts)
         for host in rng.sample(list(hosts), count)
     ]
+
+
+def lasting_faults(
+    seed: int,
+    storm: int,
+    hosts: Sequence[str],
+    *,
+    voters: Sequence[str],
+    kinds: Sequence[Kind],
+    run_s: float,
+) -> list[LastingFault]:
+    """Return the lasting faults of a storm, in order. A majority of the voters stays up."""
+    if storm % LASTING_INTERVAL and not LASTING_KINDS.issuperset(kinds):
+        return []
+    rng = random.Random(f"{seed}/{storm}/lasting")
+    sick, cut_off = rng.sample(SERVICES, 2)
+    faults = [LastingFault(Kind.SICK_HOST, program=sick, fails_after_s=rng.choice(FAILS_AFTER_S))]
+    up = list(hosts)
+    for kind in rng.sample(OFF_KINDS, len(OFF_KINDS)):
+        spare = [host for host in up if 2 * len({*up} & {*voters} - {host}) > len(voters)]
+        if spare and kind in kinds:
+            faults.append(LastingFault(kind, rng.choice(spare)))
+            up.remove(faults[-1].host)
+    rng.shuffle(faults)
+    # The rules change first, because the checker is strict about them only in a calm period.
+    crashed = rng.choice(list(NOT_RESTARTED))
+    strategy = rng.choice(sorted({*RESTARTING, *NOT_RESTARTED.values()} - {NOT_RESTARTED[crashed]}))
+    change = LastingFault(Kind.RULES_APPLIED, program=crashed, strategy=strategy)
+    outage = LastingFault(
+        Kind.OUTAGE,
+        program=cut_off,
+        fails_after_s=rng.choice(FAILS_AFTER_S),
+        duration_s=min(OUTAGE_SHARE * run_s, OUTAGE_MAX_S),
+    )
+    return [fault for fault in (change, *faults, outage) if fault.kind in kinds]
 
 
 def _fault(

@@ -25,8 +25,8 @@ from tests.chaos import clocks, recorder
 from tests.chaos.health import agent_pids, runtime_directories
 from tests.chaos.operators import CONNECTION_ERRORS
 from tests.chaos.program import BROKEN_NAME
-from tests.chaos.workload import RULES, supervisor_sections
-from tests.checker.history import NEVER, Fault, FaultKind
+from tests.chaos.workload import PROGRAMS, RULES, supervisor_sections
+from tests.checker.history import NEVER, Breakdown, Fault, FaultKind
 from tests.disks import Disk
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import alive, wait_for
@@ -51,6 +51,7 @@ class Host:
 
     Attributes:
         deaths_s: when supervisord was killed or shut down, and so lost its undelivered events.
+        breakdowns: the periods in which no program could start.
     """
 
     def __init__(self, cluster: Cluster, name: str) -> None:
@@ -58,6 +59,7 @@ class Host:
         self.supervisord = cluster.by_name[name]
         self.clock = clocks.WallClock(self.supervisord.directory)
         self.deaths_s: list[float] = []
+        self.breakdowns: list[Breakdown] = []
         self._cluster = cluster
         self._lock = threading.RLock()
         #: two faults of the disk, the port or the address would undo each other
@@ -74,6 +76,10 @@ class Host:
         self.supervisord.environment[clocks.VARIABLE] = str(self.clock.file)
         self._write_configuration()
         self._write_rules(RULES)
+
+    @property
+    def is_off(self) -> bool:
+        return self._outages > 0
 
     def faults(self) -> list[Fault]:
         """Return the faults so far. A host without supervisord and agent is also unreachable."""
@@ -112,13 +118,24 @@ class Host:
         pause(duration_s)
         self.boot()
 
-    def reboot(self, duration_s: float) -> None:
+    def shut_down(self, *, as_systemd: bool) -> None:
+        """Shut down in order. The host stays down until `boot` is called.
+
+        Args:
+            as_systemd: send SIGTERM to all processes, as the default `KillMode` does.
+        """
         with self._lock:
             self._outages += 1
         with self._recorded(FaultKind.AGENT_DOWN):
+            with self._lock:
+                if as_systemd and alive(pid := self.supervisord.pid):
+                    send([pid, *self.supervisord.processes().keys() - {pid}], signal.SIGTERM)
             # A supervisord that is reloading forgets the signal, so it is repeated.
             wait_for(self._has_shut_down, f"{self.name} shuts down", every_s=0.3)
             self._kill_everything()
+
+    def reboot(self, duration_s: float, *, as_systemd: bool = False) -> None:
+        self.shut_down(as_systemd=as_systemd)
         pause(duration_s)
         self.boot()
 
@@ -322,9 +339,19 @@ class Host:
 
     def fail_starts(self, duration_s: float) -> None:
         marker = self.supervisord.directory / BROKEN_NAME
+        start_s = time.monotonic()
         marker.touch()
         pause(duration_s)
         marker.unlink(missing_ok=True)
+        end_s = time.monotonic()
+        self.breakdowns += [Breakdown(name, (self.name,), start_s, end_s) for name in PROGRAMS]
+
+    def break_program(self, program: str, fails_after_s: float) -> None:
+        """Make each new process of a program fail, until `repair_program` is called."""
+        self._replace(self.supervisord.directory / f"{BROKEN_NAME}-{program}", str(fails_after_s))
+
+    def repair_program(self, program: str) -> None:
+        (self.supervisord.directory / f"{BROKEN_NAME}-{program}").unlink()
 
     def update(self) -> None:
         self._revision += 1

@@ -3,7 +3,8 @@
     python program.py DIRECTORY NAMESPEC SECONDS [ARGUMENT ...]
 
 It exits with status 0 after SECONDS, or runs until SIGTERM if SECONDS is 0. It fails at once if
-DIRECTORY contains the file `broken`.
+DIRECTORY contains the file `broken`. If there is a file `broken-NAMESPEC`, it fails after the
+number of seconds in that file, unless the file has been deleted by then.
 
 Each line of DIRECTORY/processes.log has an event (`started`, `terminated`, `completed` or
 `failed`), the namespec, the pid, the monotonic time in seconds, and any extra arguments.
@@ -34,6 +35,17 @@ def log(event: str, at_s: float) -> None:
     os.close(fd)
 
 
+def is_broken() -> bool:
+    """Return whether this process has to fail, after waiting for the time of that failure."""
+    path = os.path.join(sys.argv[1], BROKEN_NAME)
+    try:
+        with open(f"{path}-{sys.argv[2]}") as file:
+            time.sleep(float(file.read()))
+    except FileNotFoundError:
+        return os.path.exists(path)
+    return os.path.exists(file.name)
+
+
 def finish(event: str, status: int) -> None:
     log(event, time.monotonic())
     os._exit(status)
@@ -44,7 +56,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: finish("terminated", 0))
     log("started", fork_time_s())
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
-    if os.path.exists(os.path.join(sys.argv[1], BROKEN_NAME)):
+    if is_broken():
         finish("failed", 1)
     time.sleep(float(sys.argv[3]) or 1e9)
     finish("completed", 0)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import sys
 import time
 import traceback
@@ -38,6 +39,8 @@ class Event(StrEnum):
     REMOVED = "removed"
     #: A process has entered `state`.
     CHANGED = "changed"
+    #: Precedes each CHANGED once supervisord has received the request to shut down.
+    SHUTTING_DOWN = "shutting-down"
     #: Supervisord has stopped everything, to shut down or to reload.
     EXITED = "exited"
     #: The fault injector writes these two, because supervisord cannot.
@@ -145,6 +148,11 @@ class _Recorder:
         append(self._directory, Event.REMOVED, programs=programs, connection=connection)
 
     def _on_change(self, event: Any) -> None:
+        options = self._supervisord.options
+        # Supervisord reaps its children before it handles the signals that it has queued.
+        is_signalled = signal.SIGTERM in options.signal_receiver._signals_recvd
+        if is_signalled or options.mood == SupervisorStates.SHUTDOWN:
+            append(self._directory, Event.SHUTTING_DOWN)
         caller, connection = self._caller()
         append(
             self._directory,

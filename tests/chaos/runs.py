@@ -69,6 +69,9 @@ class _Replay:
             case Event.BOOTED:
                 self._adopted = programs
                 self._updates.clear()
+                self._target.booted()
+            case Event.SHUTTING_DOWN:
+                self._target.shutting_down()
             case Event.LOADED | Event.ADDED:
                 if record.event is Event.LOADED:  # the file may have changed after a kill
                     self._remove(record.at_s, sorted(self._installed.difference(programs)), ())

@@ -1,7 +1,8 @@
 """Runs storms against a testbed, and checks the cluster after each one.
 
 A storm has three phases: faults with concurrent commands; commands in the calm period after the
-cluster has recovered; and commands that restore the initial state.
+cluster has recovered; and commands that restore the initial state. Some storms then have lasting
+faults, during which the services must come back without a command.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,8 +22,10 @@ from tests.chaos.clients import Client
 from tests.chaos.commands import UNDO, PlannedCommand, RpcAction, calm_commands, storm_commands
 from tests.chaos.faults import (
     Kind,
+    LastingFault,
     PlannedFault,
     host_faults,
+    lasting_faults,
     member_faults,
     role_faults,
     server_faults,
@@ -52,6 +55,7 @@ class Storm:
     faults: Sequence[PlannedFault]
     commands: Sequence[PlannedCommand]
     calm_commands: Sequence[PlannedCommand]
+    lasting_faults: Sequence[LastingFault] = ()
 
     @classmethod
     def generate(
@@ -61,7 +65,10 @@ class Storm:
         layout: Layout,
         kinds: Sequence[Kind],
         actions: Sequence[RpcAction],
+        *,
+        run_s: float,
     ) -> Storm:
+        voters = layout.directors or layout.hosts
         faults = host_faults(seed, number, layout.hosts, kinds)
         if layout.engine is Engine.NATS:
             faults += server_faults(seed, number, SERVERS, layout.hosts, kinds)
@@ -78,6 +85,7 @@ class Storm:
             faults,
             storm_commands(seed, number, layout.hosts, actions),
             calm_commands(seed, number, layout.hosts, actions),
+            lasting_faults(seed, number, layout.hosts, voters=voters, kinds=kinds, run_s=run_s),
         )
 
 
@@ -139,9 +147,7 @@ class Runner:
                 with self.testbed.clone(storm.faults):
                     self._inject(storm)
             except AssertionError as error:  # a host did not come back, or a clone got in
-                verdict = self.check()
-                verdict.findings.append(Finding(Check.MEMBERSHIP, str(error)))
-                return verdict
+                return self._aborted(error)
             supervisords = [host.supervisord for host in self.testbed.hosts.values()]
             self.usages = list(filter(None, map(usage_of, supervisords)))
         verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)
@@ -151,6 +157,11 @@ class Runner:
         if not verdict.failures:
             self._restore(storm)
             verdict = self.settle(expects_no_warnings=True)
+        if storm.lasting_faults and not verdict.failures:
+            try:
+                verdict = self._run_lasting_faults(storm)
+            except AssertionError as error:  # a host did not come back, or rejected the rules
+                return self._aborted(error)
         return verdict
 
     def issue(self, commands: Sequence[PlannedCommand]) -> None:
@@ -175,7 +186,7 @@ class Runner:
 
     def check(self, *, expects_no_warnings: bool = False) -> Verdict:
         """Run the checker and all other checks once."""
-        statuses = {name: self._status(name) for name in self.testbed.hosts}
+        statuses = {name: self._status(name) for name in self.testbed.live_hosts}
         history = self.testbed.history()
         now_s = time.monotonic()
         warnings = {
@@ -188,7 +199,7 @@ class Runner:
             supervised=[(run.host, run.program) for run in history.runs if run.end_s == NEVER],
             statuses=statuses,
             warnings=warnings,
-            clients=[client.log() for client in self._all_clients()],
+            clients=[client.log() for client in self._all_clients() if client.host in statuses],
             blackouts=self._blackouts(history),
             errors=self._logs.errors(),
             usages=self.usages,
@@ -231,6 +242,24 @@ class Runner:
             list(injected)
         suspended.send(signal.SIGCONT)
         killed.start()
+
+    def _run_lasting_faults(self, storm: Storm) -> Verdict:
+        """Add one fault after another, and require the cluster to settle while they last."""
+        for fault in storm.lasting_faults:
+            self.testbed.begin(fault)
+            if (verdict := self.settle()).failures:
+                return verdict
+        self.testbed.repair()
+        verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)
+        if not verdict.failures:
+            self._restore(replace(storm, commands=(), calm_commands=()))
+            verdict = self.settle(expects_no_warnings=True)
+        return verdict
+
+    def _aborted(self, error: AssertionError) -> Verdict:
+        verdict = self.check()
+        verdict.findings.append(Finding(Check.MEMBERSHIP, str(error)))
+        return verdict
 
     def _restore(self, storm: Storm) -> None:
         """Correct the clocks, and have every program with a start sequence run, except one."""

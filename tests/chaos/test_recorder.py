@@ -10,9 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.model import RunningFailureStrategy
 from tests.chaos.commands import PlannedCommand, RpcAction
+from tests.chaos.faults import Kind, LastingFault
 from tests.chaos.host import send
-from tests.chaos.processes import ProcessMonitor
+from tests.chaos.processes import Exit, ProcessMonitor
 from tests.chaos.testbed import OPTIONS, Layout, Testbed
 from tests.chaos.workload import DEADLINES
 from tests.checker.check import check
@@ -123,6 +125,57 @@ def test_recorder_captures_who_started_each_process_and_how_it_ended(testbed: Te
         wait_for_run(testbed, FIRST, count)
         inject()
         assert last(FIRST, count) == (Origin.AGENT, ending)
+
+
+def test_an_exit_during_a_shutdown_is_not_recorded_as_a_completion(testbed: Testbed) -> None:
+    wait_for_run(testbed, LAST, 1)
+    testbed.begin(LastingFault(Kind.STAYS_SHUT_DOWN, "alpha"))
+    assert wait_for_run(testbed, FIRST, 1, is_over=True).ending is Ending.SHUT_DOWN
+    assert testbed.live_hosts == []
+    last = testbed.history().faults[-1]
+    assert (last.kind, last.end_s) == (FaultKind.HOST_DOWN, NEVER)
+
+    testbed.repair()
+    wait_for_run(testbed, FIRST, 2)
+    kill(testbed, FIRST)
+    assert wait_for_run(testbed, FIRST, 2, is_over=True).ending is Ending.CRASHED
+
+
+@pytest.mark.parametrize(
+    ("fails_after_s", "ending"), [(0.0, Ending.START_FAILED), (2.0, Ending.CRASHED)]
+)
+def test_a_service_fails_on_a_sick_host_until_the_repair(
+    testbed: Testbed, fails_after_s: float, ending: Ending
+) -> None:
+    def violations() -> list[str]:
+        report = check(testbed.history(), now())
+        return [each.kind for each in report.violations if each.property is Property.AVAILABILITY]
+
+    wait_for_run(testbed, LAST, 1)
+    testbed.begin(LastingFault(Kind.SICK_HOST, program=FIRST, fails_after_s=fails_after_s))
+    assert wait_for_run(testbed, FIRST, 2, is_over=True).ending is ending
+    assert Exit.FAILED in {each.exit for each in testbed.monitor.processes()}
+    (breakdown,) = testbed.history().breakdowns
+    assert (breakdown.program, breakdown.hosts, breakdown.end_s) == (FIRST, ("alpha",), NEVER)
+
+    testbed.repair()
+    assert testbed.history().breakdowns[0].end_s < NEVER
+    wait_for(lambda: not violations(), "the service works again", every_s=0.2)
+    assert FIRST in {each.program for each in testbed.monitor.alive()}
+
+
+def test_a_change_of_the_rules_is_applied_recorded_and_undone(testbed: Testbed) -> None:
+    program = "billing:mailer"
+    strategy = RunningFailureStrategy.RESTART_PROCESS
+    wait_for_run(testbed, "billing:ledger", 1)
+    testbed.begin(LastingFault(Kind.RULES_APPLIED, program=program, strategy=strategy))
+    restarted = wait_for_run(testbed, program, 2)
+    testbed.repair()
+
+    changes = testbed.history().rules_changes
+    strategies = [change.programs[program].running_failure_strategy for change in changes]
+    assert strategies == [strategy, RunningFailureStrategy.CONTINUE]
+    assert changes[0].at_s < restarted.start_s < changes[1].at_s
 
 
 def test_runs_continue_while_supervisord_is_dead(testbed: Testbed) -> None:

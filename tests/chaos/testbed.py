@@ -23,14 +23,14 @@ from supvisors.bus.flood_limit import MUTE_MAX_S, MUTE_MIN_S
 from supvisors.cli.demo.servers import NatsServers
 from tests.chaos import recorder
 from tests.chaos.checks import DISK_MB_MAX
-from tests.chaos.faults import NETWORK_KINDS, Kind, PlannedFault
+from tests.chaos.faults import NETWORK_KINDS, Kind, LastingFault, PlannedFault
 from tests.chaos.host import ROOT, UNAVAILABLE, Host, freeze, send
 from tests.chaos.operators import Operators
 from tests.chaos.processes import ProcessMonitor
 from tests.chaos.program import LOG_NAME
 from tests.chaos.runs import add_runs
-from tests.chaos.workload import CONCILIATION, configuration
-from tests.checker.history import Fault, FaultKind, History, HostLoss
+from tests.chaos.workload import CONCILIATION, DEADLINES, RULES, configuration, rules_with
+from tests.checker.history import Breakdown, Fault, FaultKind, History, HostLoss, RulesChange
 from tests.disks import Disk, mounted_disk
 from tests.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.live.cluster import Cluster, pause
@@ -129,6 +129,10 @@ class Testbed:
         self._configuration = configuration(layout.hosts, layout.directors)
         self._lock = threading.Lock()
         self._faults: list[Fault] = []
+        self._breakdowns: list[Breakdown] = []
+        self._rules_changes: list[RulesChange] = []
+        #: the actions that end the lasting faults
+        self._repairs: list[Callable[[], None]] = []
         self._broken_links: dict[PlannedFault, set[tuple[str, str]]] = {}
         self._flooded_s = 0.0
         self._director_changes: list[tuple[float, tuple[str, ...]]] = []
@@ -140,6 +144,10 @@ class Testbed:
     def net(self) -> Net:
         assert self._net is not None, "hosts on loopback have no network of their own"
         return self._net
+
+    @property
+    def live_hosts(self) -> list[str]:
+        return [name for name, host in self.hosts.items() if not host.is_off]
 
     def boot(self) -> None:
         self._on_all_hosts(Host.boot)
@@ -153,6 +161,7 @@ class Testbed:
                 self._read_losses(self.hosts[name])
         hosts = self.hosts.values()
         faults = [*self._faults, *(fault for host in hosts for fault in host.faults())]
+        breakdowns = [*self._breakdowns, *(each for host in hosts for each in host.breakdowns)]
         history = History(
             self._configuration,
             commands=self.operators.commands(),
@@ -160,6 +169,8 @@ class Testbed:
             clock_offsets=sorted(setting for host in hosts for setting in host.clock.settings),
             director_changes=list(self._director_changes),
             losses=sorted(self._losses, key=lambda loss: loss.at_s),
+            breakdowns=sorted(map(replace, breakdowns), key=lambda each: each.start_s),
+            rules_changes=list(self._rules_changes),
         )
         processes = self.monitor.processes()
         for host in hosts:
@@ -184,8 +195,9 @@ class Testbed:
         """Return whether the NATS servers, if any, are connected and renew the lease."""
         if self._servers is None:
             return True
+        director = next(name for name in self.layout.directors if name in self.live_hosts)
         with suppress(*UNAVAILABLE):
-            status = self.hosts[self.layout.directors[0]].supervisord.rpc().supvisors.get_status()
+            status = self.hosts[director].supervisord.rpc().supvisors.get_status()
             age_ms = status["cluster"].get("lease", {}).get("age_ms", 0)
             return age_ms <= _LEASE_AGE_MS and are_routed(self._servers)
         return False
@@ -211,6 +223,34 @@ class Testbed:
             self._break_server(fault)
         else:
             self._break_host(self.hosts[fault.host], fault)
+
+    def begin(self, fault: LastingFault) -> None:
+        """Inject a fault that lasts until `repair` is called. An outage is over on return."""
+        program = fault.program
+        if fault.kind is Kind.RULES_APPLIED:
+            self._kill(program)
+            pause(2 * DEADLINES.message_s)  # until the master has acted on the crash
+            self._apply_rules(program, rules_with(program, fault.strategy))
+            self._repairs.append(partial(self._apply_rules, program, RULES))
+        elif fault.kind is Kind.SICK_HOST:
+            hosts = [each.host for each in self.monitor.alive() if each.program == program]
+            self._repairs.append(self._break_program(fault, hosts or self.live_hosts[:1]))
+        elif fault.kind is Kind.OUTAGE:
+            repair = self._break_program(fault, self.layout.hosts)
+            pause(fault.duration_s)
+            repair()
+        else:
+            host = self.hosts[fault.host]
+            if fault.kind is Kind.STAYS_SHUT_DOWN:
+                host.shut_down(as_systemd=True)
+            else:
+                host.power_off()
+            self._repairs.append(host.boot)
+
+    def repair(self) -> None:
+        """End the lasting faults in their order, so hosts that are off miss a change of rules."""
+        while self._repairs:
+            self._repairs.pop(0)()
 
     @contextmanager
     def hostile_member(self, seed: int) -> Iterator[None]:
@@ -263,6 +303,7 @@ class Testbed:
         injectors: dict[Kind, Callable[[float], None]] = {
             Kind.POWER_CUT: host.cut_power,
             Kind.REBOOT: host.reboot,
+            Kind.SYSTEMD_REBOOT: partial(host.reboot, as_systemd=True),
             Kind.FROZEN: host.freeze,
             Kind.SUPERVISORD_KILLED: host.kill_supervisord,
             Kind.RELOAD: lambda _: host.reload(),
@@ -283,6 +324,33 @@ class Testbed:
             Kind.LATE_ADDRESS: lambda duration_s: host.delay_address(self.net, duration_s),
         }
         injectors[fault.kind](fault.duration_s)
+
+    def _kill(self, program: str) -> None:
+        send([each.pid for each in self.monitor.alive() if each.program == program], signal.SIGKILL)
+
+    def _break_program(self, fault: LastingFault, hosts: Sequence[str]) -> Callable[[], None]:
+        """Make a program fail on some hosts, and return the action that ends this."""
+        breakdown = Breakdown(fault.program, tuple(hosts), time.monotonic())
+        self._breakdowns.append(breakdown)
+        for name in hosts:
+            self.hosts[name].break_program(fault.program, fault.fails_after_s)
+        self._kill(fault.program)
+
+        def repair() -> None:
+            for name in hosts:
+                self.hosts[name].repair_program(fault.program)
+            breakdown.end_s = time.monotonic()
+
+        return repair
+
+    def _apply_rules(self, program: str, text: str) -> None:
+        """Run `rules apply` with rules that differ from the active ones only for one program."""
+        rule = configuration(self.layout.hosts, text=text).programs[program]
+        self._rules_changes.append(RulesChange(time.monotonic(), {program: rule}))
+        try:
+            self.hosts[self.live_hosts[-1]].supervisord.rpc().supvisors.apply_rules(text)
+        except UNAVAILABLE as error:
+            raise AssertionError(f"rules apply failed in a settled cluster: {error}") from error
 
     def _flood(self, fault: PlannedFault) -> None:
         """Flood with a member's credential, and wait until the directors receive from it again."""

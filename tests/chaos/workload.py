@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+from xml.etree import ElementTree
 
-from supvisors.model import ConciliationStrategy
+from supvisors.model import ConciliationStrategy, RunningFailureStrategy
 from supvisors.rules import parse_rules
 from tests.checker.history import Configuration, Deadlines, application_of
 
@@ -51,6 +52,13 @@ PROGRAMS: Final = {
 APPLICATIONS: Final = tuple(dict.fromkeys(map(application_of, PROGRAMS)))
 #: An operator stops this program before each storm, so that every storm tests that a stop holds.
 STOPPED_PROGRAM: Final = "batch:idle"
+#: The services that have one copy, and that run at the end of each storm.
+SERVICES: Final = ("shop:database", "shop:api", "web:front1", "web:front2")
+#: The programs that stay down after a crash, with their running failure strategies.
+NOT_RESTARTED: Final = {
+    "billing:mailer": RunningFailureStrategy.CONTINUE,
+    "billing:ledger": RunningFailureStrategy.STOP_APPLICATION,
+}
 
 
 def programs_of(application: str) -> tuple[str, ...]:
@@ -83,9 +91,20 @@ def supervisor_sections(python: str, revision: int = 0) -> str:
     return "\n".join(lines)
 
 
-def configuration(hosts: Sequence[str], directors: Sequence[str] = ()) -> Configuration:
+def rules_with(program: str, strategy: RunningFailureStrategy) -> str:
+    """Return the rules with another running failure strategy for a program that has its own."""
+    root = ElementTree.fromstring(RULES)
+    element = root.find(f".//program[@name='{program.partition(':')[2]}']/running_failure_strategy")
+    assert element is not None
+    element.text = strategy.name
+    return ElementTree.tostring(root, encoding="unicode")
+
+
+def configuration(
+    hosts: Sequence[str], directors: Sequence[str] = (), text: str = RULES
+) -> Configuration:
     """Return the checker's view of the rules and options."""
-    rules, _ = parse_rules(RULES.encode(), "rules.xml", hosts)
+    rules, _ = parse_rules(text.encode(), "rules.xml", hosts)
     return Configuration(
         hosts=tuple(hosts),
         programs={name: rules.process(*name.split(":")) for name in PROGRAMS},
