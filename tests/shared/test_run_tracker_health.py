@@ -141,6 +141,21 @@ def test_unhealthy_process_is_restarted_five_times_in_ten_minutes() -> None:
     assert (host.run.run_id, host.run.health_restarts) == (2, 6)
 
 
+def test_new_rules_do_not_stop_a_process_that_has_used_up_its_restarts() -> None:
+    host = Host()
+    for delay_s in (0, 1, 2, 4, 8):
+        host.fail()
+        host.now_s += delay_s
+        assert host.restart()
+        assert host.runs.respawn(DB)
+        host.runs.spawned(DB)
+    host.fail()
+    host.instruct(replace(CHECKED, counts_failures=True), "second")
+    assert not host.restart()
+    host.now_s += 600
+    assert host.restart()
+
+
 def test_stop_shutdown_and_disable_cancel_a_restart() -> None:
     hosts = stopped, leaving, disabled = Host(), Host(), Host()
     for host in hosts:

@@ -183,7 +183,18 @@ class RunTracker:
             elif readiness and not before and self._processes[namespec]:
                 # `autostart` was faster than the program's first instruction.
                 self._update(namespec, awaits_readiness=True)
+            if is_reload and not previous.get(namespec, _NO_INSTRUCTION).counts_failures:
+                self._keep_restart_limit(namespec)
             self._refresh_health(namespec)
+
+    def _keep_restart_limit(self, namespec: str) -> None:
+        """Keep a program at its limit of health restarts when new rules make it a service.
+
+        Otherwise the new rules would stop a process at once that was being left running.
+        """
+        is_at_limit = len(self._recent_health_restarts_s(namespec)) >= len(HEALTH_RESTART_DELAYS_S)
+        if is_at_limit and self.instruction(namespec).counts_failures and self.is_active(namespec):
+            self._update(namespec, failures=HOST_FAILURES_MAX)
 
     def instruction(self, namespec: str) -> Instruction:
         """Return the desired state that the agent has set for the program.
