@@ -176,7 +176,7 @@ def test_program_fails_over_when_the_agent_dies_after_its_supervisord(watched: W
     assert watched.wait_moved("database") == "gamma"
 
 
-def test_unmonitored_orphan_becomes_a_conflict_when_its_host_returns(watched: Watched) -> None:
+def test_unmonitored_orphan_is_stopped_when_its_host_returns(watched: Watched) -> None:
     """If supervisord and agent die together, the host is lost and its program runs twice."""
     hosts = watched.hosts
     beta = hosts.by_name["beta"]
@@ -189,10 +189,5 @@ def test_unmonitored_orphan_becomes_a_conflict_when_its_host_returns(watched: Wa
     wait_for(lambda: len(watched.living("database")) == 2, hosts.logs, every_s=EVERY_S)
     (watched.place / "database.doubled").unlink()
     beta.launch()  # it may never show OPERATION
-    wait_for(
-        lambda: hosts.status("alpha")["supvisors"]["statename"] == "CONCILIATION",
-        hosts.logs,
-        every_s=EVERY_S,
-    )
-    hosts.by_name["alpha"].rpc().supvisors.conciliate("SENICIDE")
-    assert watched.wait_moved("database") == "gamma", "the youngest stays"
+    wait_for(lambda: len(watched.living("database")) == 1, hosts.logs, every_s=EVERY_S)
+    assert watched.wait_moved("database") == "gamma", "the replacement stays"
