@@ -59,7 +59,9 @@ def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
     Later values must be able to exceed them. Run IDs and restart counters have the same limit as
     timestamps, because that limit rises faster than they do.
     """
-    counters = (run.execution, run.health_restarts) if isinstance(run, Run) else ()
+    counters: tuple[int, ...] = ()
+    if isinstance(run, Run):
+        counters = run.execution, run.health_restarts, run.failures, run.silent_ms
     return is_plausible_timestamp(max(run.run_id, run.generation, run.round, *counters), wall_ns)
 
 
