@@ -79,7 +79,7 @@ def test_three_related_events_violate_no_property(events: tuple[str, ...]) -> No
         (
             "convergence",
             "db crashes",
-            Mutant("status", "", "return is_restarting and", "return False and"),
+            Mutant("status", "", "return failed in _REPAIRED and", "return False and"),
         ),
     ],
 )

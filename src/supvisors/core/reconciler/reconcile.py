@@ -217,12 +217,14 @@ class _Others:
     """The programs that can delay or block later starts. Each is the first such in start order.
 
     Attributes:
+        shutting_down: a live one, if all of those are on hosts that shut down.
         failed: a required one that is down.
         failed_job: the same among the init jobs. Only this one blocks an ordered failover.
         last_in_service: the highest start sequence of a program that is running.
     """
 
     stopping: Outcome | None
+    shutting_down: Outcome | None
     last_in_service: float
     in_progress: Outcome | None = None
     failed: Outcome | None = None
@@ -235,7 +237,8 @@ def _apply_start_order(
     """Make programs wait while earlier programs in the start sequence are not ready."""
     result = list(outcomes)
     others = _Others(
-        stopping=next(filter(_is_stopping, outcomes), None) or _last_to_stop(outcomes),
+        stopping=next(filter(_is_stopping, outcomes), None),
+        shutting_down=_last_to_stop(outcomes),
         last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
     )
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
@@ -297,6 +300,8 @@ def _held_back(application: Application, outcome: Outcome, others: _Others) -> S
         if others.stopping.status.reason is Reason.HOST_UNREACHABLE:
             return replace(others.stopping.status, cause=status.cause)
         return _behind(status, State.WAITING, Reason.PROGRAM_STOPPING, others.stopping)
+    if others.shutting_down is not None and status.cause.kind is not CauseKind.START:
+        return _behind(status, State.WAITING, Reason.PROGRAM_STOPPING, others.shutting_down)
     if others.in_progress is not None and _start_order(others.in_progress) < order:
         return _behind(status, State.WAITING, Reason.EARLIER_PROGRAM, others.in_progress)
     if application.earlier_application and status.cause.kind in AUTOMATIC_STARTS:
