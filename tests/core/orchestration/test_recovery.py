@@ -58,9 +58,9 @@ def test_service_that_never_starts_has_one_lasting_warning() -> None:
     assert starts == 2 * len((1, 1, 2, 4, 8, 16, 30, 30))
 
 
-def logged(it: ManagedCluster, *words: str) -> list[str]:
+def logged(it: ManagedCluster, *parts: str) -> list[str]:
     reasons = (each.reason for each in of(LogEntry, it.outputs))
-    return [each for each in reasons if any(word in each for word in words)]
+    return [each for each in reasons if any(part in each for part in parts)]
 
 
 def test_log_has_one_entry_for_all_retries_and_one_for_the_recovery() -> None:
