@@ -40,7 +40,11 @@ PROGRAMS: Final = programs(
         "broken": "sh -c 'sleep 2; exit 1'",
         "stubborn": f"sh -c 'trap \"\" TERM; echo ready; exec {RUN_FOREVER}'",
     },
-    lines={"db": "startsecs = 3", "broken": "startsecs = 60", "stubborn": "stopwaitsecs = 3"},
+    lines={
+        "db": "startsecs = 3",
+        "broken": "startsecs = 60\nstopasgroup = true",
+        "stubborn": "stopwaitsecs = 3",
+    },
 )
 
 

@@ -47,7 +47,7 @@ def stored_arguments(hosts: Cluster, name: str) -> dict[str, str]:
 
 
 def test_extra_arguments_survive_a_restart_and_a_failover(tmp_path: Path) -> None:
-    written = programs({"app": ("server",)}, {"server": SERVER})
+    written = programs({"app": ("server",)}, {"server": SERVER}, {"server": "stopasgroup = true"})
     with managed(tmp_path, RULES, written=written) as hosts:
         hosts.start()
         wait_copies(hosts, "app:server", ["gamma"])

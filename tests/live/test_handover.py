@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final
 
@@ -67,7 +67,8 @@ def test_master_hands_over_and_reports_until_its_programs_have_stopped(
             # With its default KillMode, systemd signals all processes of the service.
             others = [pid for pid in host.processes() if pid != host.pid]
             for pid in [host.pid, *others] if signals_all else [host.pid]:
-                os.kill(pid, signal.SIGTERM)
+                with suppress(ProcessLookupError):  # supervisord may have stopped it already
+                    os.kill(pid, signal.SIGTERM)
             new = _wait_master(hosts, hosts.others(old))
             assert hosts.by_name[new].rpc().supvisors.start_process("CONFIG", "app:idle", "", True)
             assert len(copies(hosts, "app:idle", *hosts.others(old))) == 1
