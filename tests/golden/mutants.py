@@ -1064,7 +1064,9 @@ MUTANTS = (
         "is_sent_away = is_moved_away(slot, run) or",
         "is_sent_away =",
     ),
-    Mutant("reconcile", "shutdown_waits_for_whole_application", "=_last_to_stop(outcomes)", "=None"),
+    Mutant(
+        "reconcile", "shutdown_waits_for_whole_application", "=_last_to_stop(outcomes)", "=None"
+    ),
     # An exit is judged by its circumstances. The other parts of this rule are in the run tracker.
     Mutant("status", "exit_of_server_then_reboot", "if is_left and", "if False and"),
     # Retries do not end.
