@@ -5,6 +5,7 @@ Each program holds a file lock while it runs, and a copy that finds the lock tak
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import signal
@@ -18,7 +19,7 @@ import pytest
 from supvisors.core.orchestration.hosts import ABANDONED_AFTER_S
 from tests.live.cluster import EVERY_S, Cluster
 from tests.live.harness import alive, wait_for, wait_program
-from tests.live.managed import managed, programs
+from tests.live.managed import managed, programs, wait_copies
 
 pytestmark = pytest.mark.slow
 
@@ -191,3 +192,47 @@ def test_unmonitored_orphan_is_stopped_when_its_host_returns(watched: Watched) -
     beta.launch()  # it may never show OPERATION
     wait_for(lambda: len(watched.living("database")) == 1, hosts.logs, every_s=EVERY_S)
     assert watched.wait_moved("database") == "gamma", "the replacement stays"
+
+
+def test_orphan_that_exits_for_a_move_is_not_restarted_by_the_adopting_supervisord(
+    tmp_path: Path,
+) -> None:
+    may_exit = tmp_path / "may_exit"
+    script = tmp_path / "database"
+    script.write_text(
+        f"exec 9>>{tmp_path}/lock; flock -w 1 9 || touch {tmp_path}/doubled\n"
+        f"echo $$ >> {tmp_path}/database.started\n"
+        f"trap 'touch {tmp_path}/stopping' TERM\n"
+        f"until rm {may_exit} 2>/dev/null; do sleep 0.05; done\n"
+    )
+    written = programs(
+        {"shop": ["database"]},
+        {"database": f"sh {script}"},
+        {"database": "autorestart = unexpected\nstopwaitsecs = 60"},
+    )
+    with managed(tmp_path, RULES, written=written) as hosts:
+        watched = Watched(hosts, tmp_path)
+        beta = hosts.by_name["beta"]
+
+        def is_settled(name: str) -> bool:
+            status = hosts.status(name)
+            return bool(watched.living("database")) and not status["plans"]
+
+        hosts.start()
+        wait_copies(hosts, "shop:database", ["beta"])
+        agent = beta.agent_pid()
+        beta.kill()
+        wait_for((tmp_path / "stopping").exists, hosts.logs)
+        os.kill(agent, signal.SIGSTOP)  # as on a busy machine, it outlives the adoption
+        beta.launch()
+        wait_for(lambda: "takes the process over" in beta.log(), beta.log)
+        may_exit.touch()
+        wait_for(lambda: not may_exit.exists(), hosts.logs)
+        wait_for(lambda: "exited: database" in beta.log(), beta.log)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(agent, signal.SIGCONT)
+        hosts.wait_operation("beta")
+        wait_for(lambda: is_settled("beta") and is_settled("gamma"), hosts.logs)
+        assert len(watched.living("database")) == 1
+        assert not (tmp_path / "doubled").exists()
+        hosts.kill_host(*hosts.names)

@@ -236,7 +236,9 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
         else:
             run = change.pop("run", None)
             running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
-    return tuple(entry for entry in running.values() if entry.is_running())
+    # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
+    entries = sorted(running.values(), key=lambda entry: not entry.is_tied)
+    return tuple(entry for entry in entries if entry.is_running())
 
 
 def _write_all(fd: int, data: bytes) -> None:

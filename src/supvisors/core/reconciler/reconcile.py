@@ -652,9 +652,13 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
     runs = slot.live_runs
     for run in runs:
         host = cluster.host(run.address)
-        if host.state is not HostState.REPORTING or run.phase not in ACTIVE_PHASES:
+        if host.state is not HostState.REPORTING:
             continue
-        if run.stop_requested is not None:
+        if run.phase not in ACTIVE_PHASES:
+            # A supervisord that adopts a process cannot know that the agent was stopping it.
+            if (reported := slot.reported(run)) and reported.phase in ACTIVE_PHASES:
+                yield Command("stop", run)
+        elif run.stop_requested is not None:
             yield Command("stop", run)
         elif run.phase is Phase.PENDING:
             status = outcome.status

@@ -32,6 +32,7 @@ from supvisors.shared.run_tracker import RunTracker
 TIED_TIMEOUT_S = 3.0
 #: A process that was being stopped for a shutdown or reload may start again once it has ended.
 _REPLACED_PHASES = (Phase.SUPERVISORD_EXITED, Phase.STOPPED_BY_UPDATE)
+_AGENT = "supvisors:supvisors"
 
 
 class Takeover:
@@ -121,10 +122,22 @@ class Takeover:
         """Check whether the old processes being stopped have exited; kill them on timeout."""
         for name, (entry, deadline_s) in list(self._replacing.items()):
             if not entry.is_running():
+                if name == _AGENT:
+                    self._end_reported_runs()
                 del self._replacing[name]
                 self._tracker.gone(name)
             elif time.monotonic() > deadline_s:
                 self._guard.wrap(entry.kill, None)()
+
+    def _end_reported_runs(self) -> None:
+        """End the runs of the managed programs that have exited while the previous agent ran.
+
+        That agent may have reported the exit, and the master then starts the program on another
+        host. `autorestart` must therefore not continue such a run.
+        """
+        for _, entry in self._adopted:
+            if self._tracker.instruction(entry.namespec).is_managed and not entry.is_running():
+                self._tracker.exited(entry.namespec, is_expected=False, autorestarts=False)
 
     def changed(self, hooks: ProcessHooks, state: int) -> None:
         """Update the PID table after a process has changed its state or its health."""
@@ -217,7 +230,6 @@ class Takeover:
     def _on_exit(self, process: Any, entry: PidEntry) -> None:
         if (process, entry) not in self._adopted:
             return
-        self._adopted.remove((process, entry))
         hooks = hooks_of(process)
         assert hooks is not None, "hooks are installed before exits are watched"
         if process.state == ProcessStates.RUNNING and self._tracker.is_stopped(entry.namespec):
@@ -226,6 +238,9 @@ class Takeover:
             hooks.causes.set_cause("operator: a stop that began under the previous supervisord")
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
+        if _AGENT in self._replacing:
+            self._end_reported_runs()
+        self._adopted.remove((process, entry))
         process.finish(entry.pid, UNKNOWN_STATUS)
         group = process.group.config.name
         if group in self._strays and self._supervisord.remove_process_group(group):
