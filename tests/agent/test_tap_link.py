@@ -26,6 +26,7 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.model import ProcessState
+from supvisors.runs import Instructions
 from tests.agent.tapserver import (
     BOOT,
     Agent,
@@ -454,3 +455,18 @@ async def test_link_reports_when_its_parent_process_has_exited(path: str) -> Non
         assert words.split()[-1] == "gone"
         parent.stdout.close()
         await tap.open()
+
+
+@async_test
+async def test_only_the_latest_instructions_are_sent_and_precede_the_next_command(
+    path: str,
+) -> None:
+    async with tap_and_agent(path) as (tap, agent):
+        (_, commands), _ = await asyncio.gather(tap.both(), agent.link.open())
+        for timestamp in range(1, 501):
+            agent.link.instruct(Instructions(timestamp))
+        agent.link.send_heartbeat()
+        assert (await commands.line())["instructions"]["timestamp"] == 500
+        assert await commands.line() == {"type": "beat"}
+        agent.link.instruct(Instructions(501))
+        assert (await commands.line())["instructions"]["timestamp"] == 501

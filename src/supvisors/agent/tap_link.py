@@ -38,6 +38,8 @@ from supvisors.system.log import Log
 OPEN_TIMEOUT_S = 10.0
 RECONNECT_DELAY_S = 0.05
 RECONNECT_DELAY_MAX_S = 1.0
+#: How long new instructions may wait for further changes, if no command depends on them.
+INSTRUCTIONS_DELAY_S = 0.02
 
 
 class TapError(Exception):
@@ -126,6 +128,8 @@ class TapLink:
         self._last_action_id = 0
         #: The latest instructions that were passed to `instruct`.
         self.instructions: Instructions | None = None
+        self._sent_instructions: Instructions | None = None
+        self._instructions_timer: asyncio.Handle | None = None
         self._reconnecting: asyncio.Task[None] | None = None
         self._supervisord_pid = os.getppid()
 
@@ -143,7 +147,8 @@ class TapLink:
             _send(stream, {"open": "stream", "v": TAP_VERSION, "after": position})
             self._commands = await self._connect(self._on_command_line)
             _send(self._commands, {"open": "commands", "v": TAP_VERSION})
-            self._send_instructions()  # before any command that relies on them
+            self._sent_instructions = None
+            self._send_instructions()
             hello = await asyncio.wait_for(self._hello, OPEN_TIMEOUT_S)
             if any(transport.is_closing() for transport in self._transports):
                 raise _closed_by_supervisord()
@@ -180,6 +185,7 @@ class TapLink:
         if self._reconnecting is not None:
             self._reconnecting.cancel()
         self._calls.clear()
+        self._send_instructions()
         self._disconnect()
 
     # --- towards supervisord ---------------------------------------------------------------
@@ -197,13 +203,28 @@ class TapLink:
         self._send_command({"type": "waits" if is_temporary else "refused", "text": text})
 
     def instruct(self, instructions: Instructions) -> None:
-        """Send the desired state of the programs to the plugin, now and after each reconnection."""
+        """Send the desired state of the programs to the plugin, before any later command.
+
+        Each set replaces the previous one. One operator's command can produce hundreds of sets, so
+        only the latest is sent, once supervisord has read the earlier ones.
+        """
         self.instructions = instructions
-        self._send_instructions()
+        if self._instructions_timer is None:
+            loop = asyncio.get_running_loop()
+            self._instructions_timer = loop.call_later(INSTRUCTIONS_DELAY_S, self._send_when_idle)
+
+    def _send_when_idle(self) -> None:
+        self._instructions_timer = None
+        if self.instructions and self._commands and self._commands.get_write_buffer_size():
+            self.instruct(self.instructions)
+        else:
+            self._send_instructions()
 
     def _send_instructions(self) -> None:
-        if self.instructions is not None:
-            self._send_command({"type": "instructions", "instructions": self.instructions})
+        is_open = self._commands is not None and not self._commands.is_closing()
+        if is_open and self.instructions is not self._sent_instructions:
+            self._sent_instructions = self.instructions
+            _send(self._commands, {"type": "instructions", "instructions": self.instructions})
 
     def respond(
         self, call_id: int, *, result: object = None, fault: str = "", text: str = ""
@@ -242,6 +263,7 @@ class TapLink:
     def _send_command(self, content: dict[str, object]) -> bool:
         if self._commands is None or self._commands.is_closing():
             return False
+        self._send_instructions()
         _send(self._commands, content)
         return True
 

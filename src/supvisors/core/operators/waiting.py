@@ -210,7 +210,7 @@ class WaitingRequests:
         is_managed = self._slots.is_managed(application_of(name))
         for replica, outcome in self._reconciler.of_program(name).items():
             desired = outcome.slot.desired
-            if is_managed and wait.request.action == "stop_process":
+            if wait.request.action == "stop_process":
                 # On a fenced host, a stop leaves out the replicas that it cannot reach.
                 is_requested = desired.stop.timestamp >= wait.timestamp
             else:

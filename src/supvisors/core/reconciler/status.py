@@ -79,7 +79,8 @@ def _status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> S
     """Return the status that follows from a program's records. The first matching case decides."""
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
-        return while_stopping(cluster, slot, stopped) if application.is_managed else stopped
+        is_enforced = application.is_managed or _has_overtaken_start(slot)
+        return while_stopping(cluster, slot, stopped) if is_enforced else stopped
     if (status := _doubtful_status(cluster, application, slot)) is not None:
         return status
     run = slot.run
@@ -119,6 +120,17 @@ def _doubtful_status(cluster: Cluster, application: Application, slot: Slot) -> 
             cause = Cause(kind=CauseKind.COLD_START)
             return Status(State.WAITING, Reason.HOST_UNREACHABLE, run.address, cause)
     return None
+
+
+def _has_overtaken_start(slot: Slot) -> bool:
+    """Return whether a stop has followed the command for which the master began a live run.
+
+    The stop of an unmanaged program goes straight to the hosts that were known to run it. It ends
+    no later local start, but it must end a start that was still on its way.
+    """
+    local_starts = (CauseKind.MANUAL_START, CauseKind.AUTOSTART)
+    is_ours = any(run.cause.kind not in local_starts for run in slot.live_runs)
+    return slot.desired.is_stopped and is_ours
 
 
 def _was_stopped_directly(run: RunRecord) -> bool:
