@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.peer_rpc import LOAD_PER_ADDRESS
-from supvisors.core.reconciler.model import PENDING_MAX
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.core.reconciler.model import PENDING_MAX, PENDING_RESERVE
+from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.core.managed import ManagedCluster
 
 PEERS = tuple(f"h{number}" for number in range(9))
@@ -37,3 +37,22 @@ def test_unresponsive_hosts_do_not_delay_stops_on_other_hosts(host_count: int) -
     it.run_for(1)
     it.ask_master("stop_application", "shop")
     assert it.execute_all() == ["stop shop:w1 at alpha", "stop shop:w2 at alpha"]
+
+
+@pytest.mark.parametrize("host_count", [1, len(PEERS)])
+def test_failovers_do_not_wait_behind_a_mass_start(host_count: int) -> None:
+    hosts = PEERS[:host_count]
+    big = {f"big:p{number:03}": [hosts[number % host_count]] for number in range(200)}
+    service = ProcessRule(
+        start_sequence=1,
+        addresses=("doomed", PEERS[0]),
+        running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+    )
+    services = [f"app{number}:web" for number in range(3 * PENDING_RESERVE)]
+    rules = dict.fromkeys(big, ProcessRule(start_sequence=1)) | dict.fromkeys(services, service)
+    it = ManagedCluster(rules, {"big": ApplicationRule(0)}, peers=(*PEERS, "doomed"), only=big)
+    it.execute_all()
+    it.mute.update(big)
+    it.ask_master("start_application", "big")
+    it.lose("doomed")
+    assert sorted(it.execute_all()) == sorted(f"start {name} at {PEERS[0]}" for name in services)

@@ -35,7 +35,7 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.observe import is_same_run
-from supvisors.core.reconciler.placement import LOADING_MAX
+from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
 from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.reconciler.rounds import EVACUATIONS
@@ -107,8 +107,9 @@ class Reconciler:
         self._pending: dict[str, dict[Key, RunRecord]] = {}
         #: By host, the slots that wait for it to report.
         self._awaiting: defaultdict[str, dict[Key, None]] = defaultdict(dict)
-        #: The applications that wait for fewer pending runs, by host or '' for the cluster.
-        self._throttled: dict[str, OrderedDict[str, None]] = {}
+        #: The applications that wait for fewer pending runs, by their `pending_reserve` and by
+        #: host or '' for the cluster.
+        self._throttled: dict[tuple[int, str], OrderedDict[str, None]] = {}
         #: By expected loading, the slots whose status depends on whether a host has room.
         self._placed_by_load: defaultdict[int, set[Key]] = defaultdict(set)
         #: By application, its start sequence, if an earlier one would hold it up by starting.
@@ -358,7 +359,7 @@ class Reconciler:
         group = self._groups[name]
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
-        application = self.application(name, sorted([*dirty, *self._sample(name, dirty, room=0)]))
+        application = self.application(name, sorted([*dirty, *self._sample(name, dirty, None)]))
         result = reconcile(cluster, application)
         if result.record != application.record:
             application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
@@ -395,22 +396,28 @@ class Reconciler:
             if self._hosts.get(name).state is HostState.REPORTING
         )
 
-    def _room_on(self, host: str) -> int:
-        """Return how many more starts may be pending on a host; for '', the cluster-wide limit."""
-        return PENDING_PER_HOST_MAX - len(self._pending.get(host, ())) if host else PENDING_MAX
+    def _room(self, pending: int, reserve: int, host: str) -> int:
+        """Return how many more starts may be pending on a host, or for '' on any host.
+
+        Args:
+            pending: the number of pending runs in the cluster.
+        """
+        on_host = PENDING_PER_HOST_MAX - len(self._pending.get(host, ())) if host else PENDING_MAX
+        return min(on_host, PENDING_MAX - pending) + reserve
 
     def _release_throttled(self) -> bool:
         """Requeue one application that waited for the limit on pending starts, if it can go on.
 
         Return whether an application was requeued.
         """
-        if not self._throttled or not self.may_act or self._pending_count() >= PENDING_MAX:
+        if not self._throttled or not self.may_act:
             return False
-        for host, names in self._throttled.items():
-            if self._room_on(host) > 0:
+        pending = self._pending_count()
+        for limit, names in self._throttled.items():
+            if self._room(pending, *limit) > 0:
                 self._enqueue(names.popitem(last=False)[0])
                 if not names:
-                    del self._throttled[host]
+                    del self._throttled[limit]
                 return True
         return False
 
@@ -423,7 +430,7 @@ class Reconciler:
             self._store(group, key, None)
         group.dirty = {}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
-        sampled = self._sample(name, dirty, room=PENDING_MAX - cluster.pending)
+        sampled = self._sample(name, dirty, cluster.pending)
         if conciliation is not None:
             cluster = replace(cluster, conciliation_strategy=conciliation)
         application = self.application(name, sorted([*dirty, *sampled]))
@@ -464,22 +471,24 @@ class Reconciler:
             if not _has_same_active_run(before, after):
                 group.dirty[after.key] = None
 
-    def _sample(self, name: str, dirty: Mapping[Key, None], room: int) -> dict[Key, Hashable]:
+    def _sample(
+        self, name: str, dirty: Mapping[Key, None], pending: int | None
+    ) -> dict[Key, Hashable]:
         """Return a few unchanged programs to represent each group of equivalent programs.
 
         The result maps their keys to their groups. The sample is large enough to reach the limit of
-        a rolling restart, and to fill the `room` for pending starts. For a colocated application it
-        has all programs, because its home depends on all of them.
+        a rolling restart, and to fill the room that `pending` runs leave for starts, unless that is
+        None. For a colocated application it has all programs, because its home depends on them.
         """
         group = self._groups[name]
         is_whole = self._slots.application_rule(name).is_colocated
-        statuses = [group.outcomes[next(iter(keys))].status for keys in group.classes.values()]
-        limit = max((status.cause.at_a_time for status in statuses), default=0)
+        firsts = list(self.samples(name))
+        limit = max((first.status.cause.at_a_time for first in firsts), default=0)
         sampled: dict[Key, Hashable] = {}
-        for (class_, keys), status in zip(group.classes.items(), statuses, strict=True):
+        for (class_, keys), first in zip(group.classes.items(), firsts, strict=True):
             size = len(keys) if is_whole else max(limit, group.sample_sizes.get(class_, 1))
-            if status.reason is Reason.THROTTLED:
-                size = max(size, min(room, self._room_on(status.subject)))
+            if pending is not None and first.status.reason is Reason.THROTTLED:
+                size = max(size, self._room(pending, *_limit_of(first)))
             for key in islice(filterfalse(dirty.__contains__, keys), size):
                 sampled[key] = class_
         return sampled
@@ -589,9 +598,9 @@ class Reconciler:
         self, name: str, application: Application, statuses: Sequence[Status]
     ) -> None:
         """Record which changes elsewhere call for another evaluation of an application."""
-        for status in statuses:
-            if status.reason is Reason.THROTTLED:
-                self._throttled.setdefault(status.subject, OrderedDict())[name] = None
+        for outcome in self.samples(name):
+            if outcome.status.reason is Reason.THROTTLED:
+                self._throttled.setdefault(_limit_of(outcome), OrderedDict())[name] = None
         if any(each.state in IN_PROGRESS or each.state is State.OUTDATED for each in statuses):
             for other in filter(
                 None, (application.earlier_application, application.moving_application)
@@ -634,6 +643,11 @@ _HOST_SHORTAGES: Final = (
     Reason.HOST_UNREACHABLE,
     Reason.HOST_SHUT_DOWN,
 )
+
+
+def _limit_of(throttled: Outcome) -> tuple[int, str]:
+    """Return the reserve of a start that is queued, and the host that is busy or ''."""
+    return pending_reserve(throttled.slot, throttled.status.cause), throttled.status.subject
 
 
 def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:

@@ -23,6 +23,8 @@ from supvisors.runs import Phase, ProgramReport, Run
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64
 PENDING_PER_HOST_MAX: Final = 16
+#: A failover may exceed these limits by this number, so that it never waits behind other starts.
+PENDING_RESERVE: Final = 8
 
 
 class HostState(StrEnum):

@@ -7,7 +7,13 @@ from collections.abc import Collection, Iterable
 from enum import StrEnum
 from typing import Final
 
-from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.reconciler.model import (
+    PENDING_RESERVE,
+    Application,
+    Cluster,
+    HostState,
+    Slot,
+)
 from supvisors.core.records import START_REQUESTS, Cause, CauseKind, RunRecord
 from supvisors.model import Distribution, StartingStrategy
 from supvisors.runs import Phase
@@ -72,6 +78,16 @@ def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
     # A run that a new supervisord has adopted keeps the incarnation of the old one.
     is_restarting = run.is_alive or run.stop_requested == slot.desired.restart
     return is_restarting or run.incarnation == cluster.host(run.address).incarnation
+
+
+def pending_reserve(slot: Slot, cause: Cause) -> int:
+    """Return by how many runs a start may exceed the limits on pending runs.
+
+    Only a single-instance program that has failed or is moving may do so, because no other copy
+    serves its clients.
+    """
+    is_urgent = cause.kind in _RECOVERIES or cause.kind in (CauseKind.DRAIN, CauseKind.MOVE)
+    return PENDING_RESERVE if is_urgent and not slot.replica else 0
 
 
 def unreported_start(slot: Slot) -> str | None:

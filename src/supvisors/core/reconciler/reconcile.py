@@ -43,6 +43,7 @@ from supvisors.core.reconciler.observe import (
     with_self_fence,
     works_elsewhere,
 )
+from supvisors.core.reconciler.placement import pending_reserve
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
 from supvisors.core.records import APPLICATION_STARTS, Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
@@ -594,8 +595,9 @@ def _start(
         if attempt.host is None:
             continue  # another slot has just taken its place, which the next call will show
         host = planned.host(attempt.host)
-        if pending >= PENDING_MAX or host.pending >= PENDING_PER_HOST_MAX:
-            busy = attempt.host if host.pending >= PENDING_PER_HOST_MAX else ""
+        reserve = pending_reserve(slot, attempt.cause)
+        busy = attempt.host if host.pending >= PENDING_PER_HOST_MAX + reserve else ""
+        if busy or pending >= PENDING_MAX + reserve:
             status = Status(State.STARTABLE, Reason.THROTTLED, busy, attempt.cause)
             result[index] = replace(outcome, status=status)
             continue
