@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from supvisors.bus.validation import check_snapshot
-from supvisors.core import ClusterView, Core, CoreOptions
+from supvisors.core import ClusterView, Core, CoreOptions, Policy
 from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
@@ -33,7 +33,14 @@ from supvisors.core.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, Topology
+from supvisors.model import (
+    ApplicationRule,
+    ConciliationStrategy,
+    ProcessInfo,
+    ProcessRule,
+    ProcessState,
+    Topology,
+)
 from tests.core.fixed_rules import FixedRules
 from tests.core.taps import Tap
 
@@ -55,6 +62,7 @@ class Node:
         roster: the roster as saved on its disk.
         unlinked_s: for each removed host, the time at which the link to it closes.
         asks: whether its snapshot requests are delivered.
+        receives_table: whether messages about the table are delivered to it.
     """
 
     core: Core
@@ -63,6 +71,7 @@ class Node:
     roster: tuple[RosterEntry, ...]
     is_up: bool = True
     asks: bool = True
+    receives_table: bool = True
     unlinked_s: dict[str, float] = field(default_factory=dict)
     outputs: list[Output] = field(default_factory=list)
 
@@ -77,6 +86,7 @@ class LinkedCluster:
     Args:
         rules: the rules by namespec; every host has these programs. The default is `shop:web` with
             start sequence 0.
+        has_patterns: see `FixedRules`.
     """
 
     def __init__(
@@ -86,9 +96,13 @@ class LinkedCluster:
         is_star: bool = False,
         consoles: Sequence[str] = (),
         rules: Mapping[str, ProcessRule] | None = None,
+        has_patterns: bool = False,
+        conciliation: ConciliationStrategy | None = None,
     ) -> None:
+        self._has_patterns = has_patterns
         self._rules = rules or {"shop:web": ProcessRule()}
         self._consoles = consoles
+        self._policy = Policy(conciliation=conciliation)
         self.now = 0.0
         self.nodes: dict[str, Node] = {}
         self.done: list[str] = []
@@ -109,9 +123,15 @@ class LinkedCluster:
         names = [each.name for each in roster]
         boot = f"{name}-{self.now}"
         options = CoreOptions(
-            quorum=None, directors=self._directors, topology=self._topology, consoles=self._consoles
+            quorum=None,
+            directors=self._directors,
+            topology=self._topology,
+            consoles=self._consoles,
+            policy=self._policy,
         )
-        rules = FixedRules(self._rules, {"shop": ApplicationRule(1)})
+        rules = FixedRules(
+            self._rules, {"shop": ApplicationRule(1)}, has_patterns=self._has_patterns
+        )
         core = Core(
             names, name, options, rules=rules, incarnation=boot, digests=Digests(" ".join(names))
         )
@@ -231,6 +251,7 @@ class LinkedCluster:
         match output:
             case SendTableMessage(address, message):
                 received = TableMessageReceived(name, message)
+                peers = [each for each in peers if self.nodes[each].receives_table]
                 self._queue += ((peer, received) for peer in peers if address in (None, peer))
             case RosterChanged(entries, changed):
                 node.roster = entries

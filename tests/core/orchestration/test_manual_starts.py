@@ -12,9 +12,11 @@ from supvisors.core.records import Assignment, DesiredState, slot_key
 from supvisors.model import (
     BY_COMMAND,
     ApplicationRule,
+    ConciliationStrategy,
     ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
+    SupvisorsState,
     Timing,
 )
 from supvisors.model import ProcessState as S
@@ -29,7 +31,9 @@ TOOL = "free:tool"
 PHASES = sorted(set(Phase) - CONCLUDED_PHASES)
 
 
-def star(*, is_console: bool = False) -> ExecutingCluster:
+def star(
+    *, is_console: bool = False, conciliation: ConciliationStrategy | None = None
+) -> ExecutingCluster:
     """Return the director alpha, which runs db, and a member, which runs web."""
     strategy = RunningFailureStrategy.STOP_APPLICATION
     rules = {
@@ -38,7 +42,13 @@ def star(*, is_console: bool = False) -> ExecutingCluster:
     }
     consoles = ["member"] * is_console
     cluster = ExecutingCluster(
-        "alpha", "member", directors=["alpha"], is_star=True, consoles=consoles, rules=rules
+        "alpha",
+        "member",
+        directors=["alpha"],
+        is_star=True,
+        consoles=consoles,
+        rules=rules,
+        conciliation=conciliation,
     )
     cluster.seconds(3)
     assert cluster.commands() == [f"start {DB} at alpha", f"start {WEB} at member"]
@@ -90,20 +100,38 @@ def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failove
     assert assignment.run.stop_wait_s == 10
 
 
-def test_keep_command_fails_if_the_master_cannot_stop_the_copy_on_an_excluded_member() -> None:
+@pytest.mark.parametrize("strategy", [each for each in ConciliationStrategy if each.name != "USER"])
+def test_every_strategy_stops_only_the_copy_on_an_excluded_member(
+    strategy: ConciliationStrategy,
+) -> None:
+    cluster = star(conciliation=strategy)
+    cluster.report_states(DB, "member", S.STARTING)
+    cluster.seconds(3)
+    assert cluster.commands() == [f"stop {DB} at member"]
+    assert cluster.view("alpha").supvisors.state is SupvisorsState.OPERATION
+
+
+@pytest.mark.parametrize(
+    ("wanted", "remaining"),
+    [
+        (Request("keep", (DB,), address="alpha"), ["alpha"]),
+        (Request("conciliate", strategy="SENICIDE"), ["alpha"]),
+        (Request("stop_process", (DB,), address="member"), ["alpha"]),
+        (Request("stop_application", ("shop",)), []),
+    ],
+    ids=lambda each: getattr(each, "action", ""),
+)
+def test_commands_stop_the_copy_on_an_excluded_member(
+    wanted: Request, remaining: list[str]
+) -> None:
     cluster = star()
     cluster.report_states(DB, "member", S.STARTING, S.RUNNING)
-    cluster.handle_input("alpha", MasterRequest(1, Request("keep", (DB,), address="alpha")))
-    cluster.seconds(2)
-    (response,) = cluster.responses("alpha")
-    assert (response.fault, cluster.where(DB)) == ("FAILED", ["alpha", "member"])
-    assert f"supvisors stop {DB} --address member" in response.text
-
-    cluster.handle_input(
-        "alpha", MasterRequest(2, Request("stop_process", (DB,), address="member"))
-    )
-    cluster.seconds(2)
-    assert cluster.where(DB) == ["alpha"]
+    cluster.seconds(3)
+    assert cluster.where(DB) == ["alpha", "member"]
+    cluster.handle_input("alpha", MasterRequest(1, wanted))
+    cluster.seconds(3)
+    assert [each.fault for each in cluster.responses("alpha")] == [""]
+    assert cluster.where(DB) == remaining
 
 
 def test_plugin_learns_which_programs_its_host_may_not_run() -> None:

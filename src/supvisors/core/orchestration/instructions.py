@@ -271,8 +271,12 @@ class HostInstructions:
             return None
         replica = "" if process.rule.single else self._local.name
         stop = max(self._desired.get(namespec).stop, self._desired.get(namespec, replica).stop)
-        start = self._desired.of_slot(namespec, replica).start
-        return (run, stop) if stop.timestamp > max(start.timestamp, run.generation) else None
+        desired = self._desired.of_slot(namespec, replica)
+        is_ignored = instruction.is_excluded and not self._directors.is_trusted(self._local.name)
+        if is_ignored and run.origin is not Origin.MASTER:
+            stop = desired.stop  # the master does not stop this copy with its application
+        is_later = stop.timestamp > max(desired.start.timestamp, run.generation)
+        return (run, stop) if is_later else None
 
     def _stop_runs(self) -> None:
         while self._retries and self._retries[0][0] <= self._clock.now:

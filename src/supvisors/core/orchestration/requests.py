@@ -380,7 +380,6 @@ class Requests:
                 )
                 raise RequestRejectedError("NOT_RUNNING", text)
             self._check_host(process, cause.address, starts=False)
-            self._check_copies_are_tracked(process)
             yield DesiredState(name, move=cause)
 
     # --- scopes ----------------------------------------------------------------------------
@@ -526,18 +525,6 @@ class Requests:
             self._enabled(replace(request, names=(process.namespec,)))
             self._check_runs_on(process, request.address)
             self._check_host(process, request.address, starts=True)
-
-    def _check_copies_are_tracked(self, process: Process) -> None:
-        """Reject a request to keep one copy if the master cannot stop one of the other copies."""
-        name = process.namespec
-        for host in (address.name for address in process.awake):
-            if not self._slots.accepts_reports(name, host):
-                text = (
-                    f"{name} also runs on {host}, a member that its rule does not allow, so the "
-                    f"master does not manage that copy. Hint: run 'supvisors stop {name} --address "
-                    f"{host}'"
-                )
-                raise RequestRejectedError("FAILED", text)
 
     def _check_runs_on(self, process: Process, host: str) -> None:
         hosts = [address.name for address in process.alive]

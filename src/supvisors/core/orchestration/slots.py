@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -15,6 +15,7 @@ from supvisors.core.records import (
     ClusterRecord,
     DesiredState,
     Key,
+    RunRecord,
     slot_key,
 )
 from supvisors.core.shared import Shared
@@ -28,7 +29,7 @@ from supvisors.model import (
     StartingStrategy,
     process_index,
 )
-from supvisors.runs import ProgramReport
+from supvisors.runs import ACTIVE_PHASES, ProgramReport
 
 
 def application_of(namespec: str) -> str:
@@ -177,7 +178,13 @@ class Slots:
             _start_times_ms(process) if process is not None and process.in_conflict else {},
             selected_host=self._selected.get(namespec, ""),
             is_only_on_excluded_hosts=process is not None and not (candidates or replica),
+            excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
         )
+
+    def _excluded_runs(self, namespec: str, accepted: Container[str]) -> Iterator[RunRecord]:
+        for host, report in self._reports.of(namespec).items():
+            if host not in accepted and (run := report.run) and run.phase in ACTIVE_PHASES:
+                yield RunRecord(host, run.incarnation, run.run_id, phase=run.phase)
 
     def _longest_stop_s(self, process: Process, names: Sequence[str], default_s: int) -> int:
         """Return a program's longest `stopwaitsecs` among the hosts on which it may start next."""

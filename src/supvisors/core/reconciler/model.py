@@ -149,6 +149,8 @@ class Slot:
         selected_host: the host that `#` or `@` selects, even if it lacks the program, or ''.
         is_only_on_excluded_hosts: a single-instance program has no candidate, but is not removed
             from the cluster, because a host that its rule does not allow has it.
+        excluded_runs: the active copies on members that its rule does not allow. They are never
+            recorded and never cause the stop of another copy, because members are not trusted.
     """
 
     namespec: str
@@ -167,6 +169,7 @@ class Slot:
     reserved_on: str = ""
     selected_host: str = ""
     is_only_on_excluded_hosts: bool = False
+    excluded_runs: tuple[RunRecord, ...] = ()
 
     @property
     def key(self) -> Key:

@@ -645,8 +645,24 @@ def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:
 
 
 def _with_commands(cluster: Cluster, outcome: Outcome) -> Outcome:
-    commands = tuple(_commands(cluster, outcome))
+    commands = (*_commands(cluster, outcome), *_stops_of_excluded_copies(cluster, outcome.slot))
     return replace(outcome, commands=commands) if commands else outcome
+
+
+def _stops_of_excluded_copies(cluster: Cluster, slot: Slot) -> Iterator[Command]:
+    """Yield a stop for each duplicate on an excluded member, if conflicts are to be resolved.
+
+    Every strategy keeps the copy that the rule allows.
+    """
+    strategy = cluster.conciliation_strategy
+    cause = slot.desired.move
+    if not slot.excluded_runs or not any(run.is_active for run in slot.live_runs):
+        return
+    if strategy is not None and strategy is not ConciliationStrategy.USER:
+        cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
+    for run in slot.excluded_runs:
+        if cause.kind and cluster.host(run.address).state is HostState.REPORTING:
+            yield Command("stop", replace(run, stop_requested=cause))
 
 
 def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
