@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -12,6 +13,7 @@ from supvisors.agent import handlers
 from supvisors.agent.forked import ForkedWorker
 from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role, redact
+from supvisors.api.table import SPECS
 from supvisors.core.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.storage.saved_records import SavedRecords
@@ -19,6 +21,11 @@ from supvisors.storage.saved_records import SavedRecords
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
 SAVE_TIMEOUT_S: Final = 4.0
 SAVE_POLL_S: Final = 0.05
+#: How long a command is repeated while the master changes. Without `wait`, the reply must arrive
+#: before the shortest timeout of a caller.
+MASTER_WAIT_S: Final = 30.0
+MASTER_SHORT_WAIT_S: Final = 7.0
+MASTER_POLL_S: Final = 0.2
 
 
 class Reply(Protocol):
@@ -37,6 +44,7 @@ class Invocation:
         role: decides which parts of the result the caller may see. The interface that received
             the call has already checked that the caller may run the command.
         console: the member that has relayed the call, or '' for a local caller.
+        repeat: runs the command again in a moment, or else calls its argument to give up.
     """
 
     request: RequestId
@@ -46,10 +54,19 @@ class Invocation:
     by: str = ""
     role: Role = Role.WATCH
     console: str = ""
+    repeat: Callable[[Callable[[], None]], None] = lambda give_up: give_up()
 
     def reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
         """Send the result or fault to the caller, hiding the parts that its role may not see."""
         self.send(result=redact(self.method, result, self.role), fault=fault, text=text)
+
+    def fail(self, error: handlers.CommandRejectedError | CompleteRequest) -> None:
+        """Send a fault to the caller, unless the command can wait for a change of master."""
+        reply = partial(self.reply, fault=error.fault, text=error.text)
+        if error.not_yet:
+            self.repeat(reply)
+        else:
+            reply()
 
 
 class CommandRunner:
@@ -73,19 +90,23 @@ class CommandRunner:
         self._context = context
         self._handle_input = handle_input
         self._call_http_server = call_http_server
-        self._waiting: dict[RequestId, tuple[handlers.Deferred, Reply]] = {}
+        self._waiting: dict[RequestId, tuple[handlers.Deferred, Invocation]] = {}
         self._worker = ForkedWorker()
         self._computations: set[asyncio.Task[None]] = set()
 
     def run(self, call: Invocation) -> None:
         """Start a command. Its reply is sent exactly once, now or later."""
+        self._attempt(call, time.monotonic(), time.time_ns())
+
+    def _attempt(self, call: Invocation, received_s: float, received_ns: int) -> None:
+        call = replace(call, repeat=partial(self._repeat, call, received_s, received_ns))
         context = self._context()
         if call.console:
             context = replace(context, console=call.console)
         try:
             result = handlers.perform(context, call.method, call.params)
         except handlers.CommandRejectedError as error:
-            call.reply(fault=error.fault, text=error.text)
+            call.fail(error)
             return
         if isinstance(result, handlers.Immediate | handlers.Deferred):
             send = partial(self._reply, call.send, self._records.save_counts())
@@ -105,9 +126,26 @@ class CommandRunner:
             case _:
                 call.reply(result=result)
 
+    def _repeat(
+        self, call: Invocation, received_s: float, received_ns: int, give_up: Callable[[], None]
+    ) -> None:
+        names = (each.name for each in SPECS[call.method].parameters)
+        waits = dict(zip(names, call.params, strict=False)).get("wait")
+        deadline_s = received_s + (MASTER_WAIT_S if waits else MASTER_SHORT_WAIT_S)
+
+        def attempt() -> None:
+            # A start that has waited must not override a stop that was given meanwhile.
+            later = (each for each in self._context().view.intents if each.stamp > received_ns)
+            if time.monotonic() >= deadline_s or any(each.wanted != "started" for each in later):
+                give_up()
+            else:
+                self._attempt(call, received_s, received_ns)
+
+        asyncio.get_running_loop().call_later(MASTER_POLL_S, attempt)
+
     def defer(self, call: Invocation, command: handlers.Deferred) -> None:
         """Pass a long-running command to the core, and keep the call open until it completes."""
-        self._waiting[call.request] = command, call.reply
+        self._waiting[call.request] = command, call
         core_input = command.make_input(call.request)
         if call.console and isinstance(core_input, MasterRequest):
             wanted = replace(core_input.wanted, console=call.console)
@@ -118,14 +156,14 @@ class CommandRunner:
 
     def complete(self, outcome: CompleteRequest) -> None:
         """Send the reply to a waiting caller, now that the core has finished its command."""
-        command, reply = self._waiting.pop(outcome.request)
+        command, call = self._waiting.pop(outcome.request)
         if outcome.fault:
-            reply(fault=outcome.fault, text=outcome.text)
+            call.fail(outcome)
             return
         try:
-            reply(result=command.make_result(outcome.result))
+            call.reply(result=command.make_result(outcome.result))
         except handlers.CommandRejectedError as error:
-            reply(fault=error.fault, text=error.text)
+            call.fail(error)
 
     def _reply(
         self,

@@ -29,6 +29,7 @@ from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.instructions import HostInstructions
 from supvisors.core.orchestration.requests import (
     MASTERLESS,
+    MasterNotReadyError,
     RequestRejectedError,
     Requests,
     cause_of,
@@ -266,7 +267,7 @@ class Orchestrator:
     def _store_document(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
         """Write the rules or the backup that a request carries to the table."""
         if not self._table.is_writable:
-            raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+            raise MasterNotReadyError
         if request.backup is not None:
             if not is_plausible_backup(request.backup, self._shared.clock.wall_ns):
                 text = "the backup is dated too far in the future. Hint: check the master's clock"
@@ -290,24 +291,23 @@ class Orchestrator:
             text = "the cluster is shutting down or restarting and accepts no more commands"
             raise RequestRejectedError("SHUTDOWN_STATE", text)
         if self._coordinator.membership.is_nats_down:
-            raise RequestRejectedError("FAILED", "no NATS server responds. Hint: try again")
+            raise MasterNotReadyError("no NATS server responds")
         if request.action in _ORDERED_STOPS:
             return
         if self._table.problem:
             raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")
         if self._leadership.has_rival:
             text = "two hosts are both acting as master and are deciding which one remains"
-            raise RequestRejectedError("FAILED", f"{text}. Hint: try again")
+            raise MasterNotReadyError(text)
         if state is SupvisorsState.INITIALIZATION:
-            text = "the cluster is still initialising. Hint: try again"
-            raise RequestRejectedError("FAILED", text)
+            raise MasterNotReadyError("the cluster is still initialising")
 
     def _change_host(self, request: Request) -> None:
         """Store a host's promotion or demotion, or free its name for another machine."""
         coordinator = self._coordinator
         if not self._table.is_writable:
-            why_not = "the master is taking over. Hint: try again"
-        elif request.action == "replace_address":
+            raise MasterNotReadyError
+        if request.action == "replace_address":
             peer = self._shared.addresses.peer(request.names[0])
             is_lost = peer is not None and coordinator.detector.is_certain(peer)
             why_not = coordinator.holders.replace(request.names[0], is_lost=is_lost)
@@ -323,7 +323,7 @@ class Orchestrator:
         if strategy is ConciliationStrategy.USER:
             raise RequestRejectedError("INCORRECT_PARAMETERS", rejections.USER_STRATEGY)
         if not self.reconciler.may_act:
-            raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+            raise MasterNotReadyError
         for namespec in conflicts:
             self.reconciler.mark_program(namespec)
         self._reconcile(strategy)

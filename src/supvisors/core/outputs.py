@@ -393,12 +393,14 @@ class CompleteRequest:
         fault: the name of one of Supervisor's `Faults`, or '' on success.
         text: the error message, with a hint.
         result: the requested data, or '' if the request returns none.
+        not_yet: the request has failed only because the master is changing, and can be repeated.
     """
 
     request: RequestId
     fault: str = ""
     text: str = ""
     result: str = ""
+    not_yet: bool = False
 
 
 EventOutput = Publish | PublishRemoval | EventsBegin | EventGap

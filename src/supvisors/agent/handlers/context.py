@@ -34,12 +34,14 @@ class CommandRejectedError(Exception):
     Attributes:
         fault: the name of the fault in Supervisor's `Faults`.
         text: the message for the user, with the cause and a hint.
+        not_yet: there is no master, but one is being elected, so the command can be repeated.
     """
 
-    def __init__(self, fault: str, text: str) -> None:
+    def __init__(self, fault: str, text: str, *, not_yet: bool = False) -> None:
         super().__init__(text)
         self.fault = fault
         self.text = text
+        self.not_yet = not_yet
 
 
 @dataclass(frozen=True, slots=True)

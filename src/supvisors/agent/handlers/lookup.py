@@ -177,4 +177,4 @@ def _without_master(view: ClusterView, problem: str) -> CommandRejectedError:
     )
     if view.needs_recovery:
         text += ". 'supvisors start --here' (start_args) can still start a process on this host"
-    return CommandRejectedError("FAILED", text)
+    return CommandRejectedError("FAILED", text, not_yet=view.has_quorum)

@@ -24,18 +24,22 @@ from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.orchestration.requests import (
     MASTERLESS,
+    MasterNotReadyError,
     RequestRejectedError,
     Requests,
     cause_of,
 )
 from supvisors.core.outputs import CompleteRequest, RunLocal
-from supvisors.core.records import DesiredState, RulesRecord
+from supvisors.core.records import CauseKind, DesiredState, RulesRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.model import AddressState, ExtraArgs
 
 #: How long a command waits for the running hosts to report the rules that it has stored.
 CONFIRM_RULES_S: Final = 5.0
+
+#: The requests that only write desired state, so that two of them have the effect of one.
+_REPEATABLE: Final = frozenset(CauseKind)
 
 _Done = Callable[[CallResult], None]
 _Written = Sequence[DesiredState | RulesRecord]
@@ -166,7 +170,7 @@ class RequestForwarder:
             self._apply_without_master(input_, request)
         elif master is None:
             text = "no master. Hint: run 'supvisors status' to see why, then try again"
-            self._respond(input_.request, CallResult("", "FAILED", text))
+            self._respond(input_.request, CallResult("", "FAILED", text, not_yet=True))
         elif request.action in ("promote", "demote"):
             self._roles.begin(request, partial(self._respond, input_.request))
         else:
@@ -179,10 +183,21 @@ class RequestForwarder:
 
     def _send_to_master(self, request: Request, done: _Done) -> None:
         master = self._leadership.master
+        vote = self._leadership.followed_vote
+        since = self._desired.timestamp
+
+        def responded(response: CallResult) -> None:
+            is_orphaned = response.is_outcome_unknown and vote != self._leadership.followed_vote
+            if is_orphaned and request.action in _REPEATABLE:
+                causes = (cause for record in self._desired for cause in record.causes)
+                is_executed = any(c.request == request.by and c.timestamp > since for c in causes)
+                response = replace(response, not_yet=not is_executed)
+            done(response)
+
         if master is None or master is self._local:
             self._execute_as_master(request, done)
         else:
-            self._calls.call(master, "request", "", "", done, request=request)
+            self._calls.call(master, "request", "", "", responded, request=request)
 
     def _accepted(
         self, input_: MasterRequest, request: Request, applications: list[str], response: CallResult
@@ -257,7 +272,8 @@ class RequestForwarder:
 
         def stopped(confirmation: CallResult, result: CallResult) -> None:
             is_awaited = input_.wait and request.action == "stop_process" and records
-            if confirmation.fault == "FAILED" and not result.fault:
+            # If the master has changed meanwhile, the command applies as it does without a master.
+            if confirmation.fault == "FAILED" and not confirmation.not_yet and not result.fault:
                 text = (
                     f"the command applies on the hosts that {self._local.name} can reach, but "
                     f"the master has not confirmed it: {confirmation.text}"
@@ -332,7 +348,8 @@ class RequestForwarder:
         try:
             records = self._execute(request)
         except RequestRejectedError as error:
-            done(CallResult("", error.fault, str(error)))
+            not_yet = isinstance(error, MasterNotReadyError)
+            done(CallResult("", error.fault, str(error), not_yet=not_yet))
             return
 
         def committed(response: CallResult) -> None:
@@ -371,4 +388,5 @@ class RequestForwarder:
         )
 
     def _respond(self, request: RequestId, response: CallResult) -> None:
-        self._outbox.emit(CompleteRequest(request, response.fault, response.text, response.result))
+        outcome = response.fault, response.text, response.result
+        self._outbox.emit(CompleteRequest(request, *outcome, not_yet=response.not_yet))

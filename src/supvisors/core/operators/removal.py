@@ -11,7 +11,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.messages import Request
 from supvisors.core.orchestration.hosts import Hosts
 from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.core.orchestration.requests import MasterNotReadyError, RequestRejectedError
 from supvisors.core.reconciler.model import HostState
 from supvisors.core.records import Assignment
 from supvisors.core.shared import Shared
@@ -80,7 +80,7 @@ class HostRemovals:
     def execute(self, request: Request) -> None:
         """As the master, remove all hosts of a request or none; raises `RequestRejectedError`."""
         if not self._coordinator.table.is_writable:  # its copy may lack runs or a promotion
-            raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+            raise MasterNotReadyError
         names = tuple(dict.fromkeys(request.names))
         for name in names:
             if self._addresses.get(name) is None:

@@ -71,6 +71,13 @@ class RequestRejectedError(Exception):
         self.fault = fault
 
 
+class MasterNotReadyError(RequestRejectedError):
+    """A request was rejected because the master is still taking over, so it can be repeated."""
+
+    def __init__(self, why: str = "the master is taking over") -> None:
+        super().__init__("FAILED", f"{why}. Hint: try again")
+
+
 def cause_of(request: Request, timestamp: int) -> Cause:
     """Build the `Cause` record that attributes starts and stops to an operator's request."""
     if request.action in ("restart", "shutdown"):

@@ -1,0 +1,52 @@
+"""A command that is given while the master changes waits for the next master."""
+
+from __future__ import annotations
+
+import xmlrpc.client
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from tests.live.cluster import Cluster
+from tests.live.harness import wait_for
+from tests.live.managed import copies, managed, programs
+
+pytestmark = pytest.mark.slow
+
+WEB = "shop:web"
+RULES = """
+<root>
+  <application name="shop">
+    <program name="web"><addresses>gamma</addresses></program>
+  </application>
+</root>
+"""
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[Cluster]:
+    with managed(tmp_path, RULES, written=programs({"shop": ["web"]})) as made:
+        made.start()
+        assert made.wait_consistent()["master"] == "alpha"
+        yield made
+
+
+def test_start_that_was_sent_to_a_dead_master_is_repeated(hosts: Cluster) -> None:
+    hosts.kill_host("alpha")
+    assert hosts.by_name["beta"].rpc().supvisors.start_process("", WEB, "", True)
+    assert copies(hosts, WEB, "beta", "gamma") == ["gamma"]
+
+
+def test_start_that_waits_for_a_master_does_not_override_a_later_stop(hosts: Cluster) -> None:
+    beta = hosts.by_name["beta"]
+    hosts.kill_host("alpha")
+    with ThreadPoolExecutor() as pool:
+        start = pool.submit(beta.rpc().supvisors.start_process, "", WEB, "", True)
+        wait_for(lambda: "action=request" in beta.agent_log(), beta.agent_log)
+        assert beta.rpc().supvisors.stop_process(WEB, True)
+        with pytest.raises(xmlrpc.client.Fault):
+            start.result()
+    hosts.wait_agreement("beta", "gamma")
+    assert copies(hosts, WEB, "beta", "gamma") == []
