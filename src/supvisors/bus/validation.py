@@ -493,7 +493,7 @@ def _check_table_record(record: TableRecord) -> None:
         case ApplicationRecord():
             check_texts(record.home)
         case ClusterRecord():
-            check_range(record.restarted_ns)
+            check_range(record.restarted_ns, record.deleted_at)
         case DirectorRecord():
             _check_directors(record)
         case RulesRecord():

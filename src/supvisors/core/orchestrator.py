@@ -22,6 +22,7 @@ from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.removal import HostRemovals
 from supvisors.core.operators.waiting import WaitingRequests
+from supvisors.core.orchestration.cleanup import Cleanup
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.host_leases import HostLeases
 from supvisors.core.orchestration.hosts import Hosts
@@ -111,6 +112,7 @@ class Orchestrator:
         self.rules = rules
         self.desired = DesiredStates(shared, self._table, policy.extra_args)
         self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
+        self._cleanup = Cleanup(shared, self._table, self.desired)
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
         self._leases = HostLeases(shared, coordinator, self._hosts)
         hosts = self._hosts.by_name
@@ -366,6 +368,7 @@ class Orchestrator:
     def _collect_changes(self) -> None:
         self._follow_rules()
         for address, namespec in self._shared.processes.take_listed():
+            self._cleanup.note_listed(namespec, address.name)
             if not self._is_member:
                 self.slots.forget_candidates(namespec)
                 self.reconciler.mark(self.slots.key_at(namespec, address.name))
@@ -460,6 +463,7 @@ class Orchestrator:
         self._follow_leadership(state)
         self._collect_changes()
         self._exchange.advance(is_tick=is_tick)
+        self._clean_up(is_tick=is_tick)
         if self._is_member:
             return None
         self._refresh_hosts(is_tick=is_tick)
@@ -475,6 +479,16 @@ class Orchestrator:
         is_current = self._leadership.master is not None and self._table.is_current
         self.views.advance(is_current=is_current, is_tick=is_tick)
         return self._next_state(state) if leads else None
+
+    def _clean_up(self, *, is_tick: bool) -> None:
+        """Delete the records of removed programs, if it is certain that no host has them."""
+        if self._is_member:
+            if is_tick and self._shared.addresses.local.stream.boot and self._cleanup.is_due():
+                self._cleanup.clean_member()
+        elif not (self._has_taken_over and self._table.is_writable and self._hosts.all_report):
+            self._cleanup.reset()
+        elif is_tick and self._cleanup.is_due():
+            self._cleanup.clean_table()
 
     def _reconcile_as(self, *, may_act: bool) -> None:
         """Reconcile; evaluate everything after a change of this host's role or of `ending`."""

@@ -20,6 +20,7 @@ from supvisors.core.messages import Absence, Backup, Fence, RosterEntry
 from supvisors.core.records import (
     ApplicationRecord,
     Assignment,
+    ClusterRecord,
     DesiredState,
     DirectorRecord,
     RulesRecord,
@@ -86,6 +87,8 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
     """
     if isinstance(record, DirectorRecord):
         return is_plausible_timestamp(record.stamp, wall_ns)
+    if isinstance(record, ClusterRecord):
+        return is_plausible_timestamp(record.deleted_at, wall_ns)
     if isinstance(record, ApplicationRecord):
         return is_plausible_timestamp(record.round, wall_ns)
     if isinstance(record, DesiredState | Assignment | RulesRecord):

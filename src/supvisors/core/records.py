@@ -405,11 +405,14 @@ class ClusterRecord:
         created_ns: when the first master of this table took over, in POSIX ns. It identifies the
             cluster in backups.
         restarted_ns: when the failure strategy RESTART last restarted the cluster, in POSIX ns.
+        deleted_at: the highest timestamp of any `DesiredState` that was deleted. An older record
+            that disappears from the table was deleted, and not lost.
     """
 
     cold_starts: int = 0
     created_ns: int = 0
     restarted_ns: int = 0
+    deleted_at: int = 0
 
     @property
     def key(self) -> Key:
@@ -509,6 +512,13 @@ class DirectorRecord:
         return tuple(director.name for director in self.directors)
 
 
+@dataclass(frozen=True, slots=True)
+class Deletion:
+    """Takes the place of a record in a batch of changes, and removes that record from the table."""
+
+    key: Key
+
+
 DIRECTORS_KEY: Final = ("directors", "", "")
 VOTERS_KEY: Final = ("voters", "", "")
 #: The kind of a record, a name and a host. Either of the last two may be ''.
@@ -522,7 +532,17 @@ TableRecord = (
     | RulesRecord
     | VoterRecord
     | DirectorRecord
+    | Deletion
 )
+
+
+def apply_records(table: dict[Key, TableRecord], records: Iterable[TableRecord]) -> None:
+    """Add, replace and delete the records of a table."""
+    for record in records:
+        if isinstance(record, Deletion):
+            table.pop(record.key, None)
+        else:
+            table[record.key] = record
 
 
 def without_defaults(value: Any, omit: Collection[str] = ()) -> Any:

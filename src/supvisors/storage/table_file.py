@@ -21,6 +21,7 @@ from typing import Final
 
 from supvisors.core.messages import Batch, SavedTable
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
+from supvisors.core.records import Key, TableRecord, apply_records
 from supvisors.shared.files import read_whole
 from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
@@ -65,7 +66,8 @@ class TableFile:
         wall_ns = time.time_ns()
         if last.promise is not None and not is_plausible_counter(last.promise.epoch, wall_ns):
             raise TableFormatError("its epoch is too high")
-        records = {record.key: record for each in writes for record in each.table.records}
+        records: dict[Key, TableRecord] = {}
+        apply_records(records, (record for each in writes for record in each.table.records))
         if not all(is_plausible_table_record(record, wall_ns) for record in records.values()):
             raise TableFormatError("a timestamp is too far in the future")
         return replace(last, table=Batch(None, last.table.version, tuple(records.values())))

@@ -14,7 +14,15 @@ from dataclasses import replace
 
 from supvisors.core.messages import Location
 from supvisors.core.outputs import AppendRecord, PersistDesiredState
-from supvisors.core.records import NO_CAUSE, RULES, Cause, DesiredState, Key, pattern_scope
+from supvisors.core.records import (
+    NO_CAUSE,
+    RULES,
+    Cause,
+    ClusterRecord,
+    DesiredState,
+    Key,
+    pattern_scope,
+)
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -128,7 +136,7 @@ class DesiredStates:
 
     def take_changes(self) -> list[DesiredState]:
         """Return the records of operator commands that have changed since the last call."""
-        changed = [self._records[key] for key in self._changed]
+        changed = [self.get(name, address) for _, name, address in self._changed]
         self._changed.clear()
         return changed
 
@@ -191,6 +199,20 @@ class DesiredStates:
         for record in records:
             self._merge(self._shareable(record))
 
+    def delete(self, key: Key) -> None:
+        """Drop the record of a program or application that no longer exists."""
+        _, name, address = key
+        del self._records[key]
+        if address:
+            self._replicas[name].remove(address)
+            if not self._replicas[name]:
+                del self._replicas[name]
+        self._unstored.pop(key, None)
+        self._uncopied.pop(key, None)
+        self._is_file_outdated |= self._in_file.pop(key, None) is not None
+        self._changed[key] = None
+        self.affected.add(name)
+
     def apply_pattern_stops(self, applications: Iterable[str]) -> None:
         """As the master, extend a `stop --all` to the applications whose names it did not know.
 
@@ -246,6 +268,18 @@ class DesiredStates:
         return news
 
     # --- storing and sharing ---------------------------------------------------------------
+
+    def follow_table(self, key: Key) -> None:
+        """Apply the table's change or deletion of an operator command."""
+        stored = self._table.stored.get(key)
+        cluster = self._table.stored.get(ClusterRecord().key)
+        deleted_at = cluster.deleted_at if isinstance(cluster, ClusterRecord) else 0
+        own = self._records.get(key)
+        if isinstance(stored, DesiredState):
+            self.merge([stored])
+        elif own and own.name and key not in self._unstored and own.timestamp <= deleted_at:
+            self.delete(key)
+        self.compare_with_table(key)
 
     def compare_with_table(self, key: Key) -> None:
         """Note whether an operator command still has to be written to the replicated table.

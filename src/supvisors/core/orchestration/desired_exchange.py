@@ -16,7 +16,7 @@ from supvisors.core.messages import Call, CallResult, Location
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.reconciler.observe import is_operator_stop
-from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key
+from supvisors.core.records import Assignment, Cause, CauseKind, ClusterRecord, DesiredState, Key
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -54,8 +54,9 @@ class DesiredExchange:
             kind, name, replica = key
             record = self._table.stored.get(key)
             if kind == "desired":
-                self._desired.merge([record] if isinstance(record, DesiredState) else [])
-                self._desired.compare_with_table(key)
+                self._desired.follow_table(key)
+            elif isinstance(record, ClusterRecord):
+                self._desired.raise_timestamp(record.deleted_at)
             elif kind == "slot":
                 assignment = record if isinstance(record, Assignment) else None
                 if assignment is not None:
@@ -94,6 +95,8 @@ class DesiredExchange:
                 continue
             if run.phase is Phase.STOPPED_BY_COMMAND:
                 continue  # the stop of an unmanaged program leaves no record to override the start
+            if not run.is_alive and self._processes.find(namespec) is None:
+                continue  # the report has outlived the program, whose records may have been deleted
             if self._directors.is_trusted(host) and is_plausible_timestamp(
                 run.generation, self._clock.wall_ns
             ):

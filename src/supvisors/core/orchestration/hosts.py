@@ -52,6 +52,7 @@ class Hosts:
         self._own_labels = shared.labels
         self._unfollowed_since_s: dict[str, float] = {}
         self._orphaned_since_s: dict[str, float] = {}
+        self._reporting = NO_ADDRESSES
         self.by_name: dict[str, Host] = {}
         self.in_transition = NO_ADDRESSES
         self.renewed_s: dict[str, float] = {}
@@ -95,6 +96,7 @@ class Hosts:
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(address, not is_stable)
+        self._reporting = self._reporting.with_member(address, state is HostState.REPORTING)
         self.by_name[name] = host
         return host != before
 
@@ -120,6 +122,11 @@ class Hosts:
         """Whether a reporting host has not accepted the master yet, and may still do so."""
         oldest_s = self._clock.now - FOLLOW_TIMEOUT_S
         return any(since_s > oldest_s for since_s in self._unfollowed_since_s.values())
+
+    @property
+    def all_report(self) -> bool:
+        """Whether the reports of every host in the cluster are up to date."""
+        return self._addresses.all <= self._reporting
 
     def _lasting_s(self, since_s: dict[str, float], name: str, holds: bool) -> float:
         """Return for how long a condition has held without a break, or -1 if it does not hold."""

@@ -148,7 +148,10 @@ class Slots:
             return True
         if not replica:
             return self._processes.find(namespec) is not None
-        return bool(self._replica_candidates(namespec, replica) or self._reports_of(key))
+        report = self._reports_of(key).get(replica)
+        if self._has(namespec, replica):
+            return report is not None or self.is_allowed(namespec, replica)
+        return report is not None and report.run is not None and report.run.is_alive
 
     def slot(self, key: Key, extra: Sequence[DesiredState] = (), changed_s: float = 0.0) -> Slot:
         """Return the input of `reconcile()` for one program or replica.
@@ -292,9 +295,11 @@ class Slots:
         return found
 
     def _replica_candidates(self, namespec: str, host: str) -> tuple[str, ...]:
+        return (host,) if self._has(namespec, host) and self.is_allowed(namespec, host) else ()
+
+    def _has(self, namespec: str, host: str) -> bool:
         process = self._processes.find(namespec)
-        has_it = process is not None and self._addresses.get(host) in process.infos
-        return (host,) if has_it and self.is_allowed(namespec, host) else ()
+        return process is not None and self._addresses.get(host) in process.infos
 
     def is_allowed(self, namespec: str, host: str) -> bool:
         """Return whether a program's rule allows a host, after `#` or `@` has selected one."""

@@ -7,7 +7,7 @@ from typing import Final
 
 from supvisors.core.messages import NO_VERSION, Batch, SavedTable, TableState, Version, Vote
 from supvisors.core.outputs import SaveTable
-from supvisors.core.records import Key, TableRecord
+from supvisors.core.records import Key, TableRecord, apply_records
 from supvisors.core.shared import Shared
 
 #: The recent batches that are kept for peers that lag behind, counted as batches plus records.
@@ -87,7 +87,7 @@ class Replica:
             self._history_size += 1 + len(batch.records)
             while self._history_size > HISTORY_SIZE_MAX and len(self._history) > 1:
                 self._history_size -= 1 + len(self._history.popleft().records)
-        self.records.update((record.key, record) for record in batch.records)
+        apply_records(self.records, batch.records)
         self.version = batch.version
 
     def since(self, base: Version | None) -> Batch:
@@ -116,10 +116,10 @@ class Replica:
             self.saved = state
             return
         appended = self._appended
-        if appended is None or appended > len(self.records) + FILE_SLACK:
+        batch = self.since(saved.version)
+        is_long = appended is None or appended + len(batch.records) > len(self.records) + FILE_SLACK
+        if is_long and batch.base is not None:
             batch = self.since(None)
-        else:
-            batch = self.since(saved.version)
         self._appended = 0 if batch.base is None else (appended or 0) + 1 + len(batch.records)
         self._writing = state
         self._outbox.emit(SaveTable(SavedTable(saved.disk, self.promise, batch, is_lost)))

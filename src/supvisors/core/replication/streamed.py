@@ -19,7 +19,7 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.outputs import ReadTableStream, WriteTableStream
-from supvisors.core.records import VOTERS_KEY, VoterRecord
+from supvisors.core.records import VOTERS_KEY, VoterRecord, apply_records
 from supvisors.core.replication.quorum import ANY_DISK
 from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 from supvisors.core.state.address import Address
@@ -205,7 +205,8 @@ class StreamStore(Store):
             self._outbox.emit(ReadTableStream(self._operation, replica.version))
             return
         if self._is_outdated(self._stored) or self._stored != batch.base or self._is_long:
-            records = replica.records | {record.key: record for record in batch.records}
+            records = dict(replica.records)
+            apply_records(records, batch.records)
             batch = Batch(None, batch.version, tuple(records.values()))
         self._outbox.emit(WriteTableStream(self._operation, self._sequence, batch))
 

@@ -6,15 +6,15 @@ writes to durable storage in batches, and applies the batches of other masters.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
-from supvisors.core.records import Key, TableRecord
+from supvisors.core.records import Deletion, Key, TableRecord, apply_records
 
 
 class Table:
     """The assignment table: the master's replicated records, such as where each program runs.
 
-    Records are looked up by key. They are replaced, but never deleted.
+    Records are looked up by key. To delete one, write a `Deletion`.
 
     Attributes:
         stored: on the master, the committed records. Elsewhere, the latest received ones.
@@ -37,11 +37,14 @@ class Table:
 
     def __iter__(self) -> Iterator[TableRecord]:
         """Yield every record, including the uncommitted ones."""
-        yield from (self.stored | self._in_flight | self._queued).values()
+        records = dict(self.stored)
+        apply_records(records, (self._in_flight | self._queued).values())
+        yield from records.values()
 
     def get(self, key: Key) -> TableRecord | None:
         """Return the latest value of a record, even if it is not committed yet."""
-        return self._queued.get(key) or self._in_flight.get(key) or self.stored.get(key)
+        record = self._queued.get(key) or self._in_flight.get(key) or self.stored.get(key)
+        return None if isinstance(record, Deletion) else record
 
     def is_committed(self, key: Key) -> bool:
         """Return whether the record with this key has no write that is waiting to be committed."""
@@ -83,16 +86,16 @@ class Table:
         self.apply(self._in_flight.values())
         self._in_flight = {}
 
-    def apply(self, records: Iterable[TableRecord]) -> None:
+    def apply(self, records: Collection[TableRecord]) -> None:
         """Store committed or received records, replacing older values, and mark them as changed."""
-        for record in records:
-            self.stored[record.key] = record
-            self._changed[record.key] = None
+        apply_records(self.stored, records)
+        self._changed.update((record.key, None) for record in records)
 
     def load(self, records: Iterable[TableRecord]) -> None:
         """Replace all stored records."""
         previous = self.stored
-        self.stored = {record.key: record for record in records}
+        self.stored = {}
+        apply_records(self.stored, records)
         for key in previous | self.stored:
             if previous.get(key) != self.stored.get(key):
                 self._changed[key] = None
