@@ -6,14 +6,20 @@ comments out these sections. After it is installed, `enable` restores them byte 
 
 Either all files are changed or none. This script imports only the standard library, because dpkg
 may run it in the middle of an upgrade of Supervisor or Python.
+
+It runs as root, so it must not use anything that another user controls. It therefore uses only
+paths that pass `is_trusted`, and runs no other program. It does not search for supervisords either,
+because the caller of a set-user-ID program chooses the command line, directory and environment of a
+process that belongs to root.
 """
 
 from __future__ import annotations
 
-import argparse
+import base64
 import configparser
 import contextlib
 import glob
+import http.client
 import importlib.util
 import io
 import os
@@ -21,12 +27,12 @@ import platform
 import re
 import shutil
 import signal
+import socket
 import stat
-import subprocess
 import sys
 import tempfile
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+import xmlrpc.client
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 #: Starts each disabled line. Later versions must still recognise it.
@@ -37,8 +43,6 @@ LINK = Path("/usr/lib/python3/dist-packages/supvisors")
 DEFAULT_FILES = (
     "/usr/etc/supervisord.conf",
     "/usr/supervisord.conf",
-    "supervisord.conf",
-    "etc/supervisord.conf",
     "/etc/supervisord.conf",
     "/etc/supervisor/supervisord.conf",
 )
@@ -47,7 +51,7 @@ FACTORY_OPTIONS = {
     "ctlplugin": "supervisor.ctl_factory",
 }
 OUR_PROGRAMS = {"supvisors_http": "the HTTP server", "supvisors": "the agent"}
-SUPERVISORCTL_TIMEOUT_S = 60
+RPC_TIMEOUT_S = 60
 
 _HEADER = re.compile(r"\s*\[([^]]+)\]")
 _COMMENT_OR_BLANK = re.compile(r"\s*([;#]|$)")
@@ -57,68 +61,52 @@ class UnsafeError(Exception):
     """The configuration cannot be changed safely. The message gives the cause and the fix."""
 
 
-@dataclass(frozen=True)
-class Configuration:
-    """The main file of a supervisord, and the environment for its `%(ENV_…)s` expansions."""
-
-    file: Path
-    environment: Mapping[str, str] = field(default_factory=dict)
-
-
 def report(text: str) -> None:
     """Print a line that can be told apart from dpkg's own output."""
-    print(f"supvisors-ng: {text}", flush=True)
+    # Other users may have chosen a file name in the text.
+    printable = "".join(each if each.isprintable() else "?" for each in text)
+    print(f"supvisors-ng: {printable}", flush=True)
 
 
-def running_supervisords() -> tuple[list[Configuration], list[str]]:
-    """Find the supervisords that run on the system's Python.
+def is_trusted(path: Path) -> bool:
+    """Return whether no other user can change an absolute path's content or where it leads.
 
-    Returns:
-        The configurations of those that run as root, and the pids of the others. The files of
-        the others are not edited, because root must not write to a path that any user can choose.
+    The path is checked from `/` downwards, so another user cannot invalidate the result afterwards.
     """
-    found = []
-    other_pids = []
-    for process in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):  # the process has exited
-            if (file := _file_of(process)) is None:
-                continue
-            if process.stat().st_uid != 0:
-                other_pids.append(process.name)
-                continue
-            variables = os.fsdecode((process / "environ").read_bytes()).split("\0")
-            pairs = (each.partition("=")[::2] for each in variables if each)
-            found.append(Configuration(file, dict(pairs)))
-    return found, other_pids
-
-
-def _file_of(process: Path) -> Path | None:
-    """Return the main file of a process in /proc, if it is a supervisord on the system's Python."""
-    python, *arguments = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
-    programs = {os.path.basename(argument) for argument in arguments[:3]}
-    if not python.startswith(("/usr/bin/python3", "/bin/python3")):
-        return None
-    if not programs & {"supervisord", "supervisor.supervisord"}:
-        return None
-    if not (process / "root").samefile("/"):  # it runs in a container
-        return None
-    parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
-    parser.add_argument("-c", "--configuration")
-    parser.add_argument("-n", "-s", action="store_true")  # as in -nc FILE
+    if path != path.parent and not is_trusted(path.parent):
+        return False
+    others_write = stat.S_IWGRP | stat.S_IWOTH
     try:
-        named = parser.parse_known_args(arguments)[0].configuration
-    except argparse.ArgumentError:
-        return None
-    directory = (process / "cwd").readlink()
-    files = (directory / name for name in ([named] if named else DEFAULT_FILES))
-    return next((file for file in files if file.is_file()), None)
+        status = path.lstat()
+    except OSError:
+        return False
+    mode = status.st_mode
+    is_ours = status.st_uid in (0, os.geteuid())
+    if stat.S_ISDIR(mode):
+        return is_ours and bool(mode & stat.S_ISVTX or not mode & others_write)
+    # Other users can move one of root's files into a sticky directory such as /tmp.
+    is_in_shared_directory = bool(path.parent.stat().st_mode & others_write)
+    if stat.S_ISSOCK(mode):  # its owner and mode only determine who may connect
+        return is_ours or not is_in_shared_directory
+    if not is_ours or is_in_shared_directory:
+        return False
+    if stat.S_ISLNK(mode):
+        return is_trusted(path.parent / path.readlink())
+    return not mode & others_write
 
 
-def default_configurations(running: Sequence[Configuration]) -> list[Configuration]:
-    """Return the files in Supervisor's default places that no running supervisord uses."""
-    used = {each.file.resolve() for each in running}
-    files = (Path(name) for name in DEFAULT_FILES if os.path.isabs(name))
-    return [Configuration(file) for file in files if file.is_file() and file.resolve() not in used]
+def trusted_files(names: Iterable[str]) -> list[Path]:
+    """Return the regular files among the names that are trusted, and report the others."""
+    files = []
+    for file in map(Path, filter(os.path.isfile, names)):
+        if is_trusted(file):
+            files.append(file)
+        else:
+            report(
+                f"{file} was skipped, because users other than root can change it or a directory "
+                "above it. If it has Supvisors sections, edit them yourself."
+            )
+    return files
 
 
 def _read(file: Path) -> str:
@@ -144,25 +132,26 @@ def _parse(texts: Mapping[Path, str]) -> dict[str, dict[str, str]]:
     return {name: dict(parser[name]) for name in parser.sections()}
 
 
-def read_files(configuration: Configuration) -> dict[Path, str]:
-    """Return the text of the main file and of every included file, by their real paths."""
-    main = configuration.file
+def _expand(value: str, main: Path) -> str:
+    """Expand `%(…)s` in an option. Raises KeyError, TypeError or ValueError if that fails."""
+    expansions = {f"ENV_{name}": text for name, text in os.environ.items()}
+    return value % (expansions | {"here": str(main.parent), "host_node_name": platform.node()})
+
+
+def read_files(main: Path) -> dict[Path, str]:
+    """Return the text of a main file and of its trusted included files, by their real paths."""
     texts = {main.resolve(): _read(main)}
-    variables = {**os.environ, **configuration.environment}
-    expansions = {f"ENV_{name}": value for name, value in variables.items()}
-    expansions |= {"here": str(main.parent), "host_node_name": platform.node()}
     written = _parse(texts).get("include", {}).get("files", "")
     try:
-        patterns = (written % expansions).split()
+        patterns = _expand(written, main).split()
     except (KeyError, TypeError, ValueError) as error:
         raise UnsafeError(
-            f"{main}: [include] files = {written} cannot be expanded ({error}). Start "
-            "supervisord, or set the variables that it needs in the environment of apt"
+            f"{main}: [include] files = {written} cannot be expanded ({error}). Set the "
+            "variables that it needs in the environment of apt"
         ) from error
     for pattern in patterns:
-        for name in sorted(glob.glob(os.path.join(main.parent, pattern))):
-            if os.path.isfile(name):
-                texts[Path(name).resolve()] = _read(Path(name))
+        for file in trusted_files(sorted(glob.glob(os.path.join(main.parent, pattern)))):
+            texts[file.resolve()] = _read(file)
     return texts
 
 
@@ -272,49 +261,62 @@ def replace_all(changes: Mapping[Path, str]) -> None:
             ) from error
 
 
-def edit(configurations: Sequence[Configuration], *, enable: bool) -> list[Path]:
+def edit(configurations: Sequence[Mapping[Path, str]], *, enable: bool) -> list[Path]:
     """Enable or disable our sections in all configurations, and return the changed files.
 
     Raises:
         UnsafeError: this is not possible. Nothing was changed.
     """
     changes: dict[Path, str] = {}
-    for configuration in configurations:
-        texts = read_files(configuration)
+    for texts in configurations:
         edited = enabled(texts) if enable else disabled(texts)
         changes |= {file: text for file, text in edited.items() if text != texts[file]}
     replace_all(changes)
     return list(changes)
 
 
-def _supervisorctl(configuration: Configuration, *arguments: str) -> bool:
-    command = ["/usr/bin/supervisorctl", "-c", str(configuration.file), *arguments]
-    try:
-        done = subprocess.run(
-            command,
-            env={**os.environ, **configuration.environment},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=SUPERVISORCTL_TIMEOUT_S,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired):
-        return False
-    return done.returncode == 0
+def _call(main: Path, sections: Mapping[str, Mapping[str, str]], method: str, name: str) -> None:
+    """Call a method of a supervisord with the name of a program.
+
+    supervisorctl is not used, because it reads untrusted files too and imports the plugins that
+    they name. A TCP port is not used, because any user may hold it and would receive the password.
+
+    Raises:
+        xmlrpc.client.Fault: supervisord rejected the call. Any other exception means that it
+            could not be reached.
+    """
+    path = main.parent / _expand(sections["unix_http_server"]["file"], main)
+    if not is_trusted(path):
+        raise ConnectionError(f"{path} is missing, or other users can replace it")
+    client = sections.get("supervisorctl", {})
+    login = ":".join(_expand(client.get(option, ""), main) for option in ("username", "password"))
+    headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
+    with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.settimeout(RPC_TIMEOUT_S)
+        connection.sock.connect(str(path))
+        request = xmlrpc.client.dumps((name,), f"supervisor.{method}")
+        connection.request("POST", "/RPC2", request, headers)
+        xmlrpc.client.loads(connection.getresponse().read())
 
 
-def stop_our_programs(configuration: Configuration) -> None:
+def stop_our_programs(main: Path, texts: Mapping[Path, str]) -> None:
     """Stop the agent and the HTTP server, which could neither load a module nor start again."""
-    if not _supervisorctl(configuration, "pid"):
-        report(
-            f"supervisorctl cannot reach the supervisord of {configuration.file}. If it runs "
-            "Supvisors, stop the programs supvisors and supvisors_http yourself."
-        )
-        return
+    sections = _parse(texts)
     for name, title in OUR_PROGRAMS.items():
-        if _supervisorctl(configuration, "stop", name):
-            _supervisorctl(configuration, "remove", name)
-            report(f"stopped {title} (program {name}). Your programs keep running.")
+        try:
+            with contextlib.suppress(xmlrpc.client.Fault):  # it does not run
+                _call(main, sections, "stopProcess", name)
+                report(f"stopped {title} (program {name}). Your programs keep running.")
+            with contextlib.suppress(xmlrpc.client.Fault):  # it does not exist
+                _call(main, sections, "removeProcessGroup", name)
+        except Exception:  # noqa: BLE001 - the files are changed, so the removal must continue
+            report(
+                f"the supervisord of {main} cannot be reached on a Unix socket that only root "
+                "controls. If it runs Supvisors, stop the programs supvisors and supvisors_http "
+                "yourself."
+            )
+            return
 
 
 def before_removal() -> int:
@@ -323,23 +325,22 @@ def before_removal() -> int:
     if spec and spec.origin and Path(spec.origin).parent != LINK:
         report(f"the configuration was not changed, because supervisord imports {spec.origin}.")
         return 0
-    running, other_pids = running_supervisords()
     try:
-        files = edit([*running, *default_configurations(running)], enable=False)
+        configurations = {main: read_files(main) for main in trusted_files(DEFAULT_FILES)}
+        files = edit(list(configurations.values()), enable=False)
     except UnsafeError as error:
         report("the package was not removed, because supervisord might not start without it.")
         report(f"{error}, then remove the package again. Nothing was changed.")
         return 1
     for file in files:
         report(f"commented out the sections that load Supvisors in {file}.")
-    for configuration in running:
-        stop_our_programs(configuration)
-    for pid in other_pids:
-        report(
-            f"the supervisord with pid {pid} does not run as root. If it runs Supvisors, stop the "
-            "programs supvisors and supvisors_http, and make sure that no section of its "
-            "configuration loads Supvisors."
-        )
+    for main, texts in configurations.items():
+        stop_our_programs(main, texts)
+    report(
+        "only Supervisor's default configuration files were checked. If a supervisord loads "
+        "Supvisors from another file, delete those sections before its next reload or start, and "
+        "stop its programs supvisors and supvisors_http."
+    )
     if files:
         report("installing the package again restores these sections.")
         report("from now on, only programs with autostart = true start with supervisord.")
@@ -348,9 +349,8 @@ def before_removal() -> int:
 
 def after_installation() -> int:
     """Undo the changes of an earlier removal, and return the exit status."""
-    running, _ = running_supervisords()
     try:
-        files = edit([*running, *default_configurations(running)], enable=True)
+        files = edit([read_files(main) for main in trusted_files(DEFAULT_FILES)], enable=True)
     except UnsafeError as error:
         report(f"if an earlier removal disabled Supvisors, it is still disabled: {error}.")
         return 1

@@ -210,26 +210,27 @@ def test_apt_purge_keeps_the_keys_and_supervisord_can_still_reload_and_start(hos
     wait_for_worker(host)
 
 
-def test_removal_finds_hand_written_sections_of_stopped_and_other_supervisords(host: Host) -> None:
+def test_removal_finds_hand_written_sections_of_a_stopped_supervisord(host: Host) -> None:
     host.run(f"apt install -y ./current.deb; systemctl stop supervisor; rm {GENERATED}")
     host.run(f"cat >> {MAIN}", stdin=RPC_INTERFACE.encode())
-    host.write(
-        "/srv/other/main.conf",
-        "[supervisord]\n[unix_http_server]\nfile = %(here)s/socket\n"
-        "[supervisorctl]\nserverurl = unix://%(here)s/socket\n[rpcinterface:supervisor]\n"
-        "supervisor.rpcinterface_factory = supervisor.rpcinterface:make_main_rpcinterface\n"
-        "[include]\nfiles = %(ENV_PARTS)s/*.ini\n",
-    )
-    host.write("/srv/other/parts/cluster.ini", RPC_INTERFACE)
-    start = "cd /srv/other; PARTS=parts supervisord -c main.conf"
-    control = "PARTS=parts supervisorctl -c /srv/other/main.conf"
-    host.run(start)
-    host.wait_for(f"{control} status supvisors | grep RUNNING")
-
-    assert "/srv/other/parts/cluster.ini" in host.run("apt remove -y supvisors-ng")
-    assert host.attempt("pgrep -f '[s]upvisors.agent'") == (1, "")
-    host.run(f"{control} shutdown")
-    host.wait_for("test ! -e /srv/other/supervisord.pid")
-    host.run(f"{start}; systemctl start supervisor")
-    host.wait_for(f"{control} pid")
+    assert MAIN in host.run("apt remove -y supvisors-ng")
+    host.run("systemctl start supervisor")
     wait_for_worker(host)
+
+
+def test_installing_and_removing_ignore_a_process_that_poses_as_a_supervisord(host: Host) -> None:
+    """A waiting `su` belongs to root, but has its caller's command line and environment."""
+    home = "/home/admin"
+    files = {
+        "supervisord.conf": f"[supervisorctl]{RPC_INTERFACE}",
+        "sitecustomize.py": "open('/written-by-root', 'w')",
+    }
+    for name, text in files.items():
+        host.run(f"cat > {home}/{name}", stdin=text.encode(), user="admin")
+    pose = f"sleep 600 | PYTHONPATH={home} exec -a /usr/bin/python3 su root supervisord"
+    host.run(f"cd {home}; setsid --fork bash -c '{pose}' > /dev/null 2>&1", user="admin")
+    host.wait_for("pgrep --euid root --full '^/usr/bin/python3 root supervisord'")
+
+    host.run("apt install -y ./current.deb; apt remove -y supvisors-ng")
+    host.run("test ! -e /written-by-root")
+    assert host.run(f"cat {home}/supervisord.conf") == files["supervisord.conf"].strip()

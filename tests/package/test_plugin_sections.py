@@ -1,9 +1,12 @@
-"""The script that disables our sections before the package is removed. These tests need no root."""
+"""The script that disables our sections before the package is removed."""
 
 from __future__ import annotations
 
 import os
 import runpy
+import socket
+import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,13 +20,21 @@ PLUGIN = f"[rpcinterface:supvisors]\n{FACTORY}"
 MAIN = "[supervisord]\n[include]\nfiles = %(here)s/*.ini\n"
 
 
+@pytest.fixture(autouse=True)
+def private_files() -> Iterator[None]:
+    """Create files that other users cannot write, because the script skips all others."""
+    before = os.umask(0o022)
+    yield
+    os.umask(before)
+
+
 def write(directory: Path, main: str, included: str) -> None:
     (directory / "main.conf").write_bytes(main.encode())
     (directory / "part.ini").write_bytes(included.encode())
 
 
 def edit(directory: Path, *, enable: bool = False) -> list[str]:
-    configuration = SCRIPT["Configuration"](directory / "main.conf")
+    configuration = SCRIPT["read_files"](directory / "main.conf")
     return [file.name for file in SCRIPT["edit"]([configuration], enable=enable)]
 
 
@@ -119,3 +130,44 @@ def test_disabled_lines_are_not_restored_if_their_section_header_was_deleted(
     write(tmp_path, MAIN, f"[program:web]\ncommand = web\n{MARK}command = agent\n")
     with pytest.raises(SCRIPT["UnsafeError"], match="edited"):
         edit(tmp_path, enable=True)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "chmod g+w real/deep/part",
+        "chmod o+w real/deep",
+        "chmod o+wt real/deep",
+        "chmod o+w real",
+        "chmod o+w links",
+        pytest.param("chown 1 real/deep/part", marks=pytest.mark.needs("root")),
+        pytest.param("chown 1 real", marks=pytest.mark.needs("root")),
+        pytest.param("chown 1 links", marks=pytest.mark.needs("root")),
+    ],
+)
+def test_an_included_file_is_skipped_if_another_user_can_change_or_replace_it(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str
+) -> None:
+    (tmp_path / "main.conf").write_text(MAIN + PLUGIN)
+    (tmp_path / "real/deep").mkdir(parents=True)
+    (tmp_path / "real/deep/part").write_text(PLUGIN)
+    (tmp_path / "links").mkdir()
+    (tmp_path / "links/part").symlink_to("../real/deep/part")
+    (tmp_path / "part.ini").symlink_to("links/part")
+    subprocess.run(command.split(), cwd=tmp_path, check=True)
+    assert edit(tmp_path) == ["main.conf"]
+    assert "part.ini was skipped" in capsys.readouterr().out
+
+
+def test_the_password_is_not_sent_to_a_socket_that_another_user_can_replace(tmp_path: Path) -> None:
+    main = tmp_path / "main.conf"
+    main.write_text("[unix_http_server]\nfile = %(here)s/run/s\n[supervisorctl]\npassword = p\n")
+    (tmp_path / "run").mkdir()
+    (tmp_path / "run").chmod(0o777)
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(tmp_path / "run/s"))
+        listener.listen()
+        listener.setblocking(False)
+        SCRIPT["stop_our_programs"](main, SCRIPT["read_files"](main))
+        with pytest.raises(BlockingIOError):
+            listener.accept()
