@@ -299,14 +299,17 @@ class RunningFailureStrategy(StrEnum):
 
 
 class ConciliationStrategy(StrEnum):
-    """The reaction to a process that runs on too many hosts (semantics, section 8)."""
+    """The reaction to a process that runs on too many hosts (semantics, section 8).
+
+    The code of a strategy is its position in this class, counted from 0 as in classic Supvisors.
+    """
 
     SENICIDE = "SENICIDE"
     INFANTICIDE = "INFANTICIDE"
+    USER = "USER"
     STOP = "STOP"
     RESTART = "RESTART"
     RUNNING_FAILURE = "RUNNING_FAILURE"
-    USER = "USER"
 
 
 #: The most directors of a star or a NATS cluster. Each one receives the heartbeats of all members.

@@ -68,7 +68,7 @@ WORDS: list[tuple[type[StrEnum], str]] = [
         RunningFailureStrategy,
         "CONTINUE RESTART_PROCESS STOP_APPLICATION RESTART_APPLICATION SHUTDOWN RESTART",
     ),
-    (ConciliationStrategy, "SENICIDE INFANTICIDE STOP RESTART RUNNING_FAILURE USER"),
+    (ConciliationStrategy, "SENICIDE INFANTICIDE USER STOP RESTART RUNNING_FAILURE"),
 ]
 
 

@@ -20,7 +20,7 @@ from tests.memory_bus import DeliveryRule
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
-from tests.sim.workload import BASIC_STRATEGIES, FIRST_FULL_SEED, Workload
+from tests.sim.workload import BASIC_STRATEGIES, CONCILIATION_STRATEGIES, FIRST_FULL_SEED, Workload
 
 _WEIGHTS: Final = {
     Action.START: 16,
@@ -135,7 +135,7 @@ class Operators:
             target=target,
             waits=self._rng.random() < 0.6,
             at_a_time=self._rng.choice([1, 1, 2]),
-            strategy=self._rng.choice([*ConciliationStrategy]),
+            strategy=self._rng.choice(CONCILIATION_STRATEGIES),
         )
         issue(host)
         if action in (Action.START, Action.RESTART) and self._rng.random() < TWICE:

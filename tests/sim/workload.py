@@ -33,6 +33,8 @@ EDITED: Final = "edited"
 #: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
 BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
 BASIC_FAILURE_STRATEGIES: Final = tuple(RunningFailureStrategy)[:4]
+#: USER comes last, because another order would change the scenario of every seed.
+CONCILIATION_STRATEGIES = sorted(ConciliationStrategy, key=lambda each: each == "USER")
 
 
 @dataclass(frozen=True)
@@ -182,7 +184,7 @@ def random_workload(rng: Random, hosts: tuple[str, ...], *, is_busy: bool) -> Wo
         )
 
     noise = 1.0 if is_busy else 0.0
-    conciliation = rng.choice([*ConciliationStrategy, ConciliationStrategy.USER])
+    conciliation = rng.choice([*CONCILIATION_STRATEGIES, ConciliationStrategy.USER])
     return Workload(
         programs=_random_programs(rng, is_busy=is_busy),
         process_rules={

@@ -91,10 +91,10 @@ def body(*statuses: object) -> list[object]:
                 "conciliation_strategies": [
                     "SENICIDE",
                     "INFANTICIDE",
+                    "USER",
                     "STOP",
                     "RESTART",
                     "RUNNING_FAILURE",
-                    "USER",
                 ],
             },
         ),

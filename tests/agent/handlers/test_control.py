@@ -148,7 +148,7 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
             ["SENICIDE"],
             master_request("conciliate", strategy="SENICIDE", wait=False),
         ),
-        (CONFLICT, "conciliate", [3], master_request("conciliate", strategy="RESTART", wait=False)),
+        (CONFLICT, "conciliate", [4], master_request("conciliate", strategy="RESTART", wait=False)),
         (CONTEXT, "restart", [], master_request("restart", wait=False)),
         (CONTEXT, "shutdown", [], master_request("shutdown", wait=False)),
         (CONTEXT, "drain", ["beta", True], master_request("drain", "beta")),
@@ -225,6 +225,18 @@ def test_conciliate_defaults_to_the_configured_strategy() -> None:
     strategies = Strategies(False, StartingStrategy.CONFIG, ConciliationStrategy.INFANTICIDE)
     asked = asked_for(context_for(CONFLICT.view, RULES, strategies=strategies), "conciliate", "")
     assert asked.wanted.strategy == "INFANTICIDE"
+
+
+def test_strategy_numbers_are_those_of_classic_supvisors() -> None:
+    starting = "CONFIG LESS_LOADED MOST_LOADED LOCAL LESS_LOADED_NODE MOST_LOADED_NODE"
+    for number, name in enumerate(starting.split()):
+        asked = asked_for(CONTEXT, "start_process", number, "web:web_1", "", True)
+        assert asked.wanted.strategy == name
+    conciliation = {0: "SENICIDE", 1: "INFANTICIDE", 3: "STOP", 4: "RESTART", 5: "RUNNING_FAILURE"}
+    for number, name in conciliation.items():
+        assert asked_for(CONFLICT, "conciliate", number).wanted.strategy == name
+    with pytest.raises(CommandRejectedError, match="USER"):
+        perform(CONFLICT, "conciliate", [2])
 
 
 @pytest.mark.parametrize("allowed", list(ExtraArgs))
@@ -516,7 +528,7 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             ["x"],
             "BAD_ARGUMENTS",
             "unknown conciliation strategy 'x'. Hint: choose one of 0 SENICIDE, 1 INFANTICIDE, 2 "
-            "STOP, 3 RESTART, 4 RUNNING_FAILURE, 5 USER, or omit it to use the configured strategy",
+            "USER, 3 STOP, 4 RESTART, 5 RUNNING_FAILURE, or omit it to use the configured strategy",
         ),
         (
             CONTEXT,

@@ -17,7 +17,7 @@ from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.model import ConciliationStrategy, namespec
 
-STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy]
+STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy if strategy != "USER"]
 CHOICES: Final = """\
 Check which copy is in service, then run 'supvisors conciliate --keep HOST NAME'.
 To resolve all conflicts at once, run 'supvisors conciliate STRATEGY':
@@ -62,10 +62,10 @@ def conciliate(
         typer.Argument(
             metavar="STRATEGY|NAME",
             show_default=False,
-            help=f"{', '.join(STRATEGIES[:-1])}, or its number from 0. "
+            help=f"{', '.join(STRATEGIES)}. "
             "The default is conciliation_strategy in [supvisors]. "
             "With --keep, the name of the program.",
-            autocompletion=lambda: STRATEGIES[:-1],
+            autocompletion=lambda: STRATEGIES,
         ),
     ] = "",
     keep: KeepOption = None,
