@@ -39,6 +39,7 @@ SYSTEM_LIBRARIES = Path("usr/lib/python3/dist-packages")
 DOCUMENTS = Path("usr/share/doc/supvisors-ng")
 #: Modules that come from Debian's packages. Supervisor 4.2 imports pkg_resources.
 SYSTEM_MODULES = ("supervisor", "pkg_resources")
+COMMANDS = ("supvisors", "supvisorsctl")
 COMPLETIONS = {
     "bash": "usr/share/bash-completion/completions/supvisors",
     "zsh": "usr/share/zsh/vendor-completions/_supvisors",
@@ -116,7 +117,8 @@ def connect_to_system() -> None:
     for module in SYSTEM_MODULES:
         _link(LIBRARIES / module, SYSTEM_LIBRARIES / module)
     _link(SYSTEM_LIBRARIES / "supvisors", LIBRARIES / "supvisors")
-    _write("usr/bin/supvisors", (SOURCES / "supvisors").read_bytes())
+    for name in COMMANDS:
+        _write(f"usr/bin/{name}", (SOURCES / name).read_bytes())
     _write(PREFIX / "plugin_sections.py", (SOURCES / "plugin_sections.py").read_bytes())
 
 
@@ -187,7 +189,7 @@ def add_control_files(version: str, architecture: str) -> None:
         libc=platform.libc_ver()[1],
     )
     _write("DEBIAN/control", control)
-    programs = {TREE / "usr/bin/supvisors"}
+    programs = {TREE / "usr/bin" / name for name in COMMANDS}
     for name in "preinst", "postinst", "prerm", "postrm":
         _write(f"DEBIAN/{name}", (SOURCES / name).read_bytes())
         programs.add(TREE / "DEBIAN" / name)

@@ -1,7 +1,7 @@
 """The supervisorctl plugin under the module name that classic Supvisors configurations use.
 
 It has all commands of `supvisors.supervisorctl`, and aliases for them with the classic names and
-argument order.
+argument order. `main` is the `supvisorsctl` executable.
 """
 
 from __future__ import annotations
@@ -11,12 +11,15 @@ from dataclasses import dataclass
 from typing import Any, Final
 from xmlrpc.client import Fault
 
+from supervisor import supervisorctl
+from supervisor.options import ClientOptions
 from supervisor.supervisorctl import LSBInitExitStatuses
 
 from supvisors.supervisorctl import SupvisorsControllerPlugin, prepare
 from supvisors.supervisorctl.commands import COMMANDS
+from supvisors.supervisorctl.rendering import table
 
-__all__ = ["make_supvisors_controller_plugin"]
+__all__ = ["main", "make_supvisors_controller_plugin"]
 
 #: The groups of the agent and the HTTP server, which `all` does not include.
 _OWN_GROUPS: Final = ("supvisors", "supvisors_http")
@@ -40,6 +43,12 @@ def _processes(rpc: Any) -> list[str]:
         for each in rpc.get_all_process_info()
         if each["application_name"] not in _OWN_GROUPS
     ]
+
+
+def _classic_row(body: dict[str, Any]) -> list[str]:
+    names = [body[key] for key in ("application_name", "process_name", "statename")]
+    expected = body["expected_exit"] if body["statename"] == "EXITED" else "n/a"
+    return [*names, str(expected), str(body["addresses"])]
 
 
 @dataclass(frozen=True)
@@ -104,6 +113,27 @@ ALIASES: Final = {
 class ClassicControllerPlugin(SupvisorsControllerPlugin):
     """The plugin object. `_add_methods` gives it `do_NAME` and `help_NAME` for each alias."""
 
+    def do_sstatus(self, line: str) -> None:
+        """Print the named processes in the classic columns, which start scripts parse."""
+        if not line.split():
+            self._do("sstatus", line)
+            return
+        rows = [["Application", "Process", "State", "Expected", "Supervisor"]]
+        rpc = self.ctl.get_server_proxy("supvisors")
+        for name in line.split() if self.ctl.upcheck() else ():
+            try:
+                found = rpc.get_all_process_info() if name == "all" else rpc.get_process_info(name)
+                rows += map(_classic_row, found)
+            except Fault as fault:
+                self._print_fault(name, "get_process_info", fault)
+        if rows[1:]:
+            self._print("\n".join(table(rows)))
+
+    def help_sstatus(self) -> None:
+        """Print the usage of `sstatus`."""
+        self._print("sstatus <namespec> … | all\tShow the state of these processes.")
+        self._help("sstatus")
+
     def _do_alias(self, name: str, line: str) -> None:
         alias = ALIASES[name]
         options = ""
@@ -164,3 +194,20 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Classic
     """
     prepare(controller, options)
     return ClassicControllerPlugin(controller)
+
+
+class _OptionsWithPlugin(ClientOptions):  # type: ignore[misc]  # it has no types
+    """The options of supervisorctl, with this plugin even if there is no configuration file."""
+
+    def realize(self, *arguments: Any, **keywords: Any) -> None:
+        super().realize(*arguments, **keywords)
+        others = [each for each in self.plugin_factories if each[0] != "supvisors"]
+        self.plugin_factories: list[Any] = [
+            *others,
+            ("supvisors", make_supvisors_controller_plugin, {}),
+        ]
+
+
+def main() -> None:
+    """Run supervisorctl with the classic commands."""
+    supervisorctl.main(options=_OptionsWithPlugin())

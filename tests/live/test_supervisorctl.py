@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from supervisor.supervisorctl import LSBInitExitStatuses
@@ -88,3 +89,25 @@ def test_supervisorctl_errors_set_the_matching_exit_status(serving: LiveHost) ->
     assert "NOT_RUNNING" in stopped
     words = ctl(serving, "sfence", status=LSBInitExitStatuses.INVALID_ARGS)
     assert "<address> is missing" in words
+
+
+def test_supvisorsctl_prints_the_classic_columns_without_a_configuration(serving: LiveHost) -> None:
+    def sstatus(*names: str) -> tuple[int, list[list[str]]]:
+        url = f"unix://{serving.directory}/supervisor.sock"
+        command = [
+            str(Path(sys.executable).with_name("supvisorsctl")),
+            "-s",
+            url,
+            "sstatus",
+            *names,
+        ]
+        done = subprocess.run(command, cwd="/", capture_output=True, text=True, check=False)
+        return done.returncode, [line.split() for line in done.stdout.splitlines()]
+
+    titles = ["Application", "Process", "State", "Expected", "Supervisor"]
+    camera = ["camera", "camera", "RUNNING", "n/a", "['alpha']"]
+    radio = ["radio", "radio", "STOPPED", "n/a", "[]"]
+    assert sstatus("camera", "radio:*") == (0, [titles, camera, radio])
+    assert camera in sstatus("all")[1]
+    status, (error,) = sstatus("missing")
+    assert (status, error[:2]) == (LSBInitExitStatuses.GENERIC, ["missing:", "ERROR"])

@@ -91,6 +91,7 @@ def test_a_reload_loads_the_plugin_into_the_supervisord_that_was_running(host: H
     wait_for_worker(host)
     assert pids(host)[0] == supervisord
     assert "alpha" in host.run("supervisorctl smaster")
+    assert "RUNNING" in host.run("supvisorsctl sstatus worker")
 
 
 def test_system_python_and_bundled_python_do_not_see_each_others_libraries(host: Host) -> None:
