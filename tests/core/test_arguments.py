@@ -6,9 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from supvisors.bus.validation import InvalidValueError, check_call
 from supvisors.core import Policy
 from supvisors.core.inputs import CallReceived, DirectCommand
-from supvisors.core.messages import Call, RequestAction
+from supvisors.core.messages import Call, Request, RequestAction
 from supvisors.core.outputs import RunLocal, SendCallResult
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
@@ -236,3 +237,11 @@ def test_local_arguments_apply_only_on_their_own_host() -> None:
     it.ask_master("drain", LOCAL)
     it.execute_all()
     assert (it.where(WEB), starts(it)[-1]) == (("beta",), "")
+
+
+def test_a_peer_cannot_pass_its_arguments_off_as_the_masters_own() -> None:
+    request = Request("start_process", (WEB,), by=f"{LOCAL}#1", keeps_arguments=True)
+    call = Call("gamma-1", "request", "", "", None, "1", 1, 5, request=request)
+    check_call(call)
+    with pytest.raises(InvalidValueError, match="extra arguments"):
+        check_call(replace(call, request=replace(request, argument="--other")))

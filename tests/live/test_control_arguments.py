@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Final
+from xmlrpc.client import Fault
 
 import pytest
 
@@ -31,9 +32,9 @@ RULES: Final = """
 SERVER: Final = "sh -c 'while true; do sleep 1; done' server"
 
 
-def arguments(hosts: Cluster, name: str) -> list[str]:
+def arguments(hosts: Cluster, name: str, namespec: str = "app:server") -> list[str]:
     """Return what the program was started with on a host, after its own command."""
-    path = Path(f"/proc/{pid_of(hosts, 'app:server', name)}/cmdline")
+    path = Path(f"/proc/{pid_of(hosts, namespec, name)}/cmdline")
     # it counts as RUNNING from its fork on, when it is still a copy of supervisord
     wait_for(lambda: b"\0server" in path.read_bytes(), hosts.logs)
     return path.read_bytes().decode().rstrip("\0").partition("\0server")[2].split("\0")[1:]
@@ -65,3 +66,49 @@ def test_extra_arguments_survive_a_restart_and_a_failover(tmp_path: Path) -> Non
         assert rpc.start_application("CONFIG", "app", True) is True
         assert arguments(hosts, "beta") == []
         hosts.wait_consistent("alpha", "beta")
+
+
+LOCAL_RULES: Final = """
+<root>
+  <application name="app">
+    <program name="server"><extra_args>local</extra_args></program>
+    <program name="pinned"><extra_args>local</extra_args><addresses>beta</addresses></program>
+  </application>
+</root>
+"""
+
+
+def test_local_extra_arguments_are_accepted_only_for_a_start_on_the_callers_host(
+    tmp_path: Path,
+) -> None:
+    names = ("server", "pinned")
+    stop = dict.fromkeys(names, "stopasgroup = true")
+    written = programs({"app": names}, dict.fromkeys(names, SERVER), stop)
+    with managed(tmp_path, LOCAL_RULES, written=written) as hosts:
+        hosts.start()
+        alpha, beta = (hosts.by_name[name].rpc().supvisors for name in ("alpha", "beta"))
+        assert alpha.get_master_address() == "alpha"
+        for name, rpc in ("alpha", alpha), ("beta", beta):
+            assert rpc.start_process("LOCAL", "app:server", "one", True)
+            assert arguments(hosts, name) == ["one"]
+            with pytest.raises(Fault, match="ALREADY_STARTED"):
+                rpc.start_process("LOCAL", "app:server", "rejected", True)
+            assert rpc.restart_process("LOCAL", "app:server", "", True)
+            assert arguments(hosts, name) == ["one"]
+            assert rpc.restart_on_host("app:server", name, "two", True)
+            assert arguments(hosts, name) == ["two"]
+            assert rpc.stop_process("app:server", True)
+            assert rpc.start_any_process("LOCAL", "app:s.*", "three", True) == "app:server"
+            assert arguments(hosts, name) == ["three"]
+            assert rpc.stop_process("app:server", True)
+
+        for method, *params in (
+            (beta.start_process, "CONFIG", "app:server"),
+            (beta.start_on_host, "app:server", "alpha"),
+            (alpha.start_process, "CONFIG", "app:pinned"),
+        ):
+            with pytest.raises(Fault, match="only on the host where it starts"):
+                method(*params, "elsewhere", True)
+        assert beta.start_process("CONFIG", "app:pinned", "four", True)
+        assert arguments(hosts, "beta", "app:pinned") == ["four"]
+        assert stored_arguments(hosts, "alpha") == stored_arguments(hosts, "gamma") == {}

@@ -289,6 +289,8 @@ def _check_request(request: Request) -> None:
         raise InvalidValueError(f"unknown strategy for {request.action}")
     if request.action in ("move", "keep") and not request.address:
         raise InvalidValueError(f"{request.action} without a host")
+    if request.keeps_arguments and request.argument:
+        raise InvalidValueError("extra arguments that must stay on the sender's host")
     if request.action == "promote":
         check_names("the public key of a promoted host", request.argument or "none")
     if request.action == "conciliate" and not request.strategy:

@@ -520,6 +520,8 @@ class Request:
         console: the member at which the operator gave the command, if a director relays it.
         pattern: for `start_any_process`, a regular expression for the namespec.
         is_for_all: the `stop_process` stands for a `stop --all` that cannot follow the sequences.
+        keeps_arguments: the start has extra arguments that stay on the operator's host, so the
+            master must start the programs there. `argument` is not sent to other hosts.
     """
 
     action: RequestAction
@@ -536,6 +538,7 @@ class Request:
     console: str = ""
     pattern: str = ""
     is_for_all: bool = False
+    keeps_arguments: bool = False
 
     @property
     def is_large(self) -> bool:

@@ -247,7 +247,9 @@ def test_extra_arguments_are_accepted_only_if_the_policy_allows_them(allowed: Ex
     context = context_for(VIEW, RULES, strategies=strategies, infos=knows("web:web_1"))
     ways: dict[tuple[Any, ...], bool] = {
         ("start_args", "web:web_1", "-v", True): allowed is not ExtraArgs.NONE,
-        ("start_process", "", "web:web_1", "-v", True): allowed is ExtraArgs.ALL,
+        ("start_process", "LOCAL", "web:web_1", "-v", True): allowed is not ExtraArgs.NONE,
+        ("start_on_host", "web:web_1", "alpha", "-v", True): allowed is not ExtraArgs.NONE,
+        ("start_on_host", "web:web_1", "beta", "-v", True): allowed is ExtraArgs.ALL,
     }
     for (name, *params), may in ways.items():
         if may:

@@ -18,7 +18,13 @@ from supvisors.core import rejections
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.reconciler.model import Reason
-from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, StartingStrategy
+from supvisors.model import (
+    AddressState,
+    ConciliationStrategy,
+    ExtraArgs,
+    ProcessStatus,
+    StartingStrategy,
+)
 from supvisors.patterns import PatternError, compile_pattern
 
 #: The programs that the plugin adds.
@@ -64,13 +70,20 @@ def start_any_process(
     chosen = _starting_strategy_name(strategy)
     _check_args(context, (), extra_args)
     try:
-        compile_pattern(pattern)
+        matches = compile_pattern(pattern).matches
     except PatternError as error:
         raise CommandRejectedError(
             "BAD_ARGUMENTS", rejections.bad_pattern(pattern, error)
         ) from None
     _check_start(context)
-    request = Request("start_any_process", strategy=chosen, argument=extra_args, pattern=pattern)
+    keeps = _keeps_args(context, list(filter(matches, _names(context.view.processes))), extra_args)
+    request = Request(
+        "start_any_process",
+        strategy=chosen,
+        argument=extra_args,
+        pattern=pattern,
+        keeps_arguments=keeps,
+    )
     return Deferred(lambda request_id: MasterRequest(request_id, request, wait), str)
 
 
@@ -89,11 +102,14 @@ def _start(
     targets: tuple[str, ...],
     extra_args: str,
     wait: bool,
+    address: str = "",
 ) -> Deferred:
     chosen = _starting_strategy_name(strategy)
-    _check_args(context, targets, extra_args)
+    keeps = _keeps_args(context, targets, extra_args) and address in ("", context.view.local)
+    _check_args(context, targets, extra_args, is_here=keeps)
     _check_start(context)
-    return _request(action, wait, names=targets, strategy=chosen, argument=extra_args)
+    fields = {"strategy": chosen, "address": address, "keeps_arguments": keeps}
+    return _request(action, wait, names=targets, argument=extra_args, **fields)
 
 
 def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred:
@@ -132,8 +148,8 @@ def start_on_host(
 ) -> Deferred:
     """Start processes on one host."""
     targets = _startable(context, named)
-    _check_on_host(context, targets, address, extra_args)
-    return _request("start_process", wait, names=targets, argument=extra_args, address=address)
+    _check_on_host(context, targets, address)
+    return _start("start_process", context, "", targets, extra_args, wait, address)
 
 
 def restart_on_host(
@@ -141,13 +157,13 @@ def restart_on_host(
 ) -> Deferred:
     """Restart a process on the host `address`; for a group, its processes that run there."""
     targets = _startable(context, named)
-    _check_on_host(context, targets, address, extra_args)
+    _check_on_host(context, targets, address)
     if lookup.is_group(named):
         there = _names([s for s in lookup.processes(context.view, named) if address in s.addresses])
         targets = tuple(name for name in targets if name in there) or _only_one(
             named, targets, address
         )
-    return _request("restart_process", wait, names=targets, argument=extra_args, address=address)
+    return _start("restart_process", context, "", targets, extra_args, wait, address)
 
 
 def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
@@ -187,7 +203,7 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
     singles = (each for each in statuses if not _has_replicas(context, each))
     movable = [each for each in singles if each.addresses or _awaits_host(context, each)]
     targets = _names(movable or statuses)  # the master explains why these cannot be moved
-    _check_on_host(context, targets, address, "")
+    _check_on_host(context, targets, address)
     return _request("move", wait, names=targets, address=address)
 
 
@@ -202,12 +218,9 @@ def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> 
     return _request("keep", wait, names=targets, address=address)
 
 
-def _check_on_host(
-    context: CommandContext, targets: Sequence[str], address: str, extra_args: str
-) -> None:
+def _check_on_host(context: CommandContext, targets: Sequence[str], address: str) -> None:
     lookup.check_address(context.addresses, address)
     _check_no_agent(targets)
-    _check_args(context, targets, extra_args)
     _check_start(context)
 
 
@@ -353,11 +366,19 @@ def _check_args(
             f"the extra arguments are too long: the limit is {EXTRA_ARGS_MAX} characters",
         )
     for name in targets if extra_args else ():
-        group, _, process = name.partition(":")
-        allowed = context.rules.process(group, process).extra_args or context.strategies.extra_args
-        reason = rejections.extra_arguments(name, allowed, is_here=is_here)
-        if reason:
+        if reason := rejections.extra_arguments(name, _allowed(context, name), is_here=is_here):
             raise CommandRejectedError("FAILED", reason)
+
+
+def _allowed(context: CommandContext, name: str) -> ExtraArgs:
+    group, _, process = name.partition(":")
+    return context.rules.process(group, process).extra_args or context.strategies.extra_args
+
+
+def _keeps_args(context: CommandContext, targets: Sequence[str], extra_args: str) -> bool:
+    """Return whether an operator on this host gave extra arguments that must stay on it."""
+    is_local = (_allowed(context, name) is ExtraArgs.LOCAL for name in targets)
+    return bool(extra_args) and not context.console and all(is_local)
 
 
 def _startable(context: CommandContext, named: str) -> tuple[str, ...]:

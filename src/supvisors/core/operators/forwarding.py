@@ -105,6 +105,8 @@ class RequestForwarder:
         self._roles = RoleChanges(shared, coordinator, self._send_to_master)
         self._uncommitted: list[_Uncommitted] = []
         self._unconfirmed: list[_Unconfirmed] = []
+        #: The requests whose extra arguments this host stores as soon as the master accepts them.
+        self._with_arguments: set[str] = set()
 
     def respond(self) -> None:
         """Respond to the requests that have finished or timed out. Called after every input."""
@@ -197,6 +199,9 @@ class RequestForwarder:
         if master is None or master is self._local:
             self._execute_as_master(request, done)
         else:
+            if request.keeps_arguments:
+                self._with_arguments.add(request.by)
+                request = replace(request, argument="")
             self._calls.call(master, "request", "", "", responded, request=request)
 
     def _accepted(
@@ -206,6 +211,9 @@ class RequestForwarder:
         timestamp = int(number) if number.isdecimal() else 0
         if request.action == "start_any_process":
             request = replace(request, action="start_process", names=(chosen,))
+        if request.keeps_arguments and timestamp:
+            self._store_arguments(request, timestamp)
+        self._with_arguments.discard(request.by)
         if request.action == "restart_process" and request.address and response.result == "0":
             self._restart_duplicates(input_, request)
         elif response.fault or not input_.wait or not timestamp:
@@ -218,6 +226,16 @@ class RequestForwarder:
             )
         else:
             self._waiting.add(input_.request, request, timestamp, applications, result=chosen)
+
+    def _store_arguments(self, request: Request, timestamp: int) -> None:
+        """Add the text of the extra arguments to the records of an accepted start or restart."""
+        cause = replace(cause_of(request, timestamp), arguments=request.argument)
+        is_group_start = request.action == "start_process" and len(request.names) > 1
+        for process in self._processes.find_all(request.names):
+            is_running = any(request.address in ("", host.name) for host in process.awake)
+            if not (is_group_start and is_running):
+                replica = self._processes.replica_at(process.namespec, request.address)
+                self._desired.write([DesiredState(process.namespec, replica, arguments=cause)])
 
     def _restart_duplicates(self, input_: MasterRequest, request: Request) -> None:
         """Restart one host's copies directly, because a stored restart would replace all copies."""
@@ -376,7 +394,11 @@ class RequestForwarder:
         argument = call.argument
         if allowed is not ExtraArgs.ALL:
             argument = self._desired.arguments(name, self._local.name)
-        if call.argument in ("", argument):
+        if allowed is ExtraArgs.LOCAL and self._with_arguments:
+            # The start may have overtaken the response to its request. The master repeats it.
+            text = f"{self._local.name} has yet to store the extra arguments of a start"
+            self._calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
+        elif call.argument in ("", argument):
             self._run(call, argument)
         else:
             text = rejections.extra_arguments(name, allowed)

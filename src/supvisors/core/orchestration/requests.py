@@ -37,7 +37,7 @@ from supvisors.core.records import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
-from supvisors.model import AddressState, StartingStrategy
+from supvisors.model import AddressState, ExtraArgs, StartingStrategy
 from supvisors.patterns import OWN_GROUPS, PatternError, compile_pattern
 from supvisors.runs import Phase
 
@@ -144,7 +144,7 @@ class Requests:
                 "to list the hosts"
             )
             raise RequestRejectedError("BAD_NAME", text)
-        for name in request.names if request.argument else ():
+        for name in request.names if request.argument and not request.keeps_arguments else ():
             if refused := rejections.extra_arguments(name, self._desired.allowed(name)):
                 raise RequestRejectedError("FAILED", refused)
         records = list(self._by_action[request.action](request, cause))
@@ -248,6 +248,7 @@ class Requests:
             raise RequestRejectedError("ALREADY_STARTED", text)
         for process in missing:
             slots = self._targets(process, request.address, cause)
+            self._check_starts_at_caller(request, slots, cause)
             yield from _repeat_init_jobs(slots, cause)
             yield self._arguments(process, request, cause)
             yield from self._in_scope(process, slots, cause, start=cause)
@@ -305,6 +306,7 @@ class Requests:
             if request.address:
                 self._check_not_elsewhere(process, request.address)
             slots = self._targets(process, request.address, cause)
+            self._check_starts_at_caller(request, slots, cause)
             if request.argument:
                 yield self._arguments(process, request, cause)
             start = NO_CAUSE if cause.at_a_time and process.managed else cause
@@ -582,6 +584,19 @@ class Requests:
                 "command on another host, or choose another strategy with --strategy"
             )
             raise RequestRejectedError("FAILED", text)
+
+    def _check_starts_at_caller(
+        self, request: Request, slots: Sequence[Slot], cause: Cause
+    ) -> None:
+        """Reject a start that may take place on another host than the one with its arguments."""
+        for slot in slots if request.keeps_arguments else ():
+            application = self._reconciler.application(application_of(slot.namespec), ())
+            host = local_host(self._slots.cluster(may_act=False), application, slot, cause)
+            if cause.issued_at not in (host, cause.address) and slot.candidates != (
+                cause.issued_at,
+            ):
+                text = rejections.extra_arguments(slot.namespec, ExtraArgs.LOCAL)
+                raise RequestRejectedError("FAILED", text)
 
     def _check_home(self, slot: Slot, host: str) -> None:
         """Reject a start that cannot take place in the home of a colocated application."""
