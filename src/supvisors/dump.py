@@ -2,7 +2,7 @@
 
 The keys are the field names of the classes in `core/reconciler/model.py`. A dump omits default
 values, and the names that a slot's records would repeat. It also omits extra arguments and spawn
-errors, which may contain passwords and which decide nothing.
+errors, and shortens URLs, because these may contain passwords and decide nothing.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import msgspec
 
 from supvisors.core.reconciler.model import Application, Cluster, Slot
 from supvisors.core.records import without_defaults
+from supvisors.runs import hide_url_secrets
 
 #: These get one line for each of their entries.
 _EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})
@@ -107,5 +108,7 @@ def _toml(value: Any) -> str:
         return "{" + ", ".join(_entry(key, each) for key, each in value.items()) + "}"
     if isinstance(value, list):
         return "[" + ", ".join(map(_toml, value)) + "]"
+    if isinstance(value, str):
+        value = hide_url_secrets(value)
     # JSON's scalars are valid TOML, except that TOML also escapes DEL.
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

@@ -9,9 +9,20 @@ The plugin imports this module, so it may depend on the standard library only.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
+
+_URL: Final = re.compile(r"(?i)(https?://)(?:[^/?#\s]*@)?([^/?#\s]*)(\S\S+)?")
+
+
+def hide_url_secrets(text: str) -> str:
+    """Reduce each URL in a text to its scheme, host and port, because the rest may hold a token.
+
+    Call this wherever the target of a health check is shown, logged or published.
+    """
+    return _URL.sub(lambda url: url[1] + url[2] + ("/…" if url[3] else ""), text)
 
 
 class Origin(StrEnum):

@@ -96,7 +96,7 @@ ALLOWED = {
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core("model"),
-    "dump": _allow("core.reconciler core.records", "msgspec", PURE | {"tomllib"}),
+    "dump": _allow("core.reconciler core.records runs", "msgspec", PURE | {"tomllib"}),
     "wire": _allow("utils model", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config shared", "psutil"),
@@ -116,7 +116,7 @@ ALLOWED = {
         "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
     ),
     "agent.handlers": _allow(
-        "api core dump journal model patterns rules.checks rules.table wire", "msgspec"
+        "api core dump journal model patterns rules.checks rules.table runs wire", "msgspec"
     ),
     "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),

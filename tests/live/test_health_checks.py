@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
+from xmlrpc.client import Fault
 
 import pytest
 
@@ -188,6 +189,10 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         "fork": (hostile.format("fork"), SLEEP),
         "broken": ('<liveness exec="broken" period="1" failures="1"/>', SLEEP),
         "chatty": ('<readiness notify="true"/>', f"command = {python} %(here)s/flood.py"),
+        "token": (
+            f'<readiness http="http://localhost:{free_port()}/HIDDEN?key=HIDDEN" within="1"/>',
+            SLEEP,
+        ),
         "reread": ('<readiness exec="added" within="1"/>', SLEEP),
     }
     with running_shop(tmp_path_factory.mktemp("checks"), programs) as made:
@@ -215,6 +220,28 @@ def test_tcp_gates_readiness_and_an_http_error_restarts_the_process(shop: Shop) 
     shop.wait_restarted("web", pid, "liveness http")
     shop.wait("web", "WAITING", "connection refused")
     shop.stop("web")
+
+
+def test_the_path_and_query_of_a_url_are_not_published(shop: Shop) -> None:
+    rpc = shop.host.rpc().supvisors
+    with pytest.raises(Fault, match="http://localhost") as failed:
+        rpc.start_process("", "shop:token", "", True)
+    shop.wait("token", "LATE", "http://localhost")
+    rules = (shop.host.directory.parent / "rules.xml").read_text()
+    published = {
+        "fault": failed.value.faultString,
+        "events": shop.hosts.received["alpha"].messages,
+        "status": (rpc.get_status(), rpc.get_board(), rpc.get_history(3600)),
+        "why": (rpc.why("shop:token"), rpc.why_application("shop")),
+        "facts": rpc.get_process_facts("shop:token"),
+        "rules": rpc.get_process_rules("shop:token"),
+        "changes": rpc.apply_rules(rules.replace("=HIDDEN", "=HIDDEN2"), "rules.xml", True),
+        "dump": rpc.get_dump(),
+        "logs": shop.host.log() + shop.host.agent_log(),
+    }
+    assert "shop:token" in str(published["changes"])
+    assert [name for name, value in published.items() if "HIDDEN" in str(value)] == []
+    shop.stop("token")
 
 
 def test_log_check_finds_rotated_output_but_not_that_of_an_earlier_process(shop: Shop) -> None:

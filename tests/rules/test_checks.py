@@ -64,7 +64,7 @@ def test_liveness_sets_a_check(attributes: str, expected: Check) -> None:
         ('<liveness http="http://%(process_num)d27.1.2.3/"/>', ["only its own host"]),
         ('<liveness http="file:///etc/passwd"/>', ["not an http or https URL"]),
         ('<liveness tcp="%(ENV_PORT)s"/>', ["only %(process_num)d and %(host)s"]),
-        ('<liveness exec="/bin/true -x"/>', ["'/bin/true -x'", "[supvisors_check:NAME]"]),
+        ('<liveness exec="/bin/true -x"/>', ["exec", "[supvisors_check:NAME]"]),
         ('<readiness notify="false"/>', ["notify = 'false'"]),
         ('<readiness tcp="1"/><readiness tcp="2"/>', ["defined twice"]),
         ("<memory_limit>2G</memory_limit>", ["'2G'", "MB or GB"]),
@@ -74,6 +74,22 @@ def test_invalid_check_is_an_error(element: str, words: list[str]) -> None:
     (error,) = errors_of(in_program(element))
     assert error.startswith("4: application shop, program web, ")
     assert [word for word in words if word not in error] == []
+
+
+@pytest.mark.parametrize(
+    "element",
+    [
+        '<liveness http="http://user:HIDDEN@localhost/"/>',
+        '<liveness http="http://user:HIDDEN/x@localhost/"/>',
+        '<liveness http="localhost:80/?key=HIDDEN"/>',
+        '<liveness exec="PASSWORD=HIDDEN ping -p HIDDEN"/>',
+        '<liveness tcp="1" url="http://user:HIDDEN@localhost/HIDDEN"/>',
+        "<liveness>http://localhost?HIDDEN</liveness>",
+    ],
+)
+def test_an_error_does_not_quote_the_credentials_of_a_check(element: str) -> None:
+    (error,) = errors_of(in_program(element))
+    assert "HIDDEN" not in error
 
 
 def test_checks_of_an_init_job_are_ignored_with_a_warning() -> None:

@@ -10,6 +10,7 @@ from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.table import size_text
+from supvisors.runs import hide_url_secrets
 
 _Rule = ApplicationRule | ProcessRule
 
@@ -29,7 +30,8 @@ def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
         new_programs = _programs(after)
         for label in sorted(old_programs | new_programs):
             if label in new_programs:
-                yield from _change(label, old_programs.get(label), new_programs[label])
+                lines = _change(label, old_programs.get(label), new_programs[label])
+                yield from map(hide_url_secrets, lines)
             else:
                 yield f"- {label}"
 

@@ -78,7 +78,9 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
                 values[name] = kind.read(text if name == CheckKind.LOG else text.strip(" \t\r\n"))
             except ValueError as error:
                 hint = f'Use {kind.allowed}, for example: {name}="{kind.example}"'
-                diagnostics.add_error(element.line, join(path, name), str(error), hint, text)
+                # An invalid URL or a command can have a password anywhere.
+                shown = "" if name in (CheckKind.HTTP, CheckKind.EXEC) else text
+                diagnostics.add_error(element.line, join(path, name), str(error), hint, shown)
     if len(diagnostics.problems) > errors_before:
         return None
     if kinds[0] is CheckKind.WATCHDOG:

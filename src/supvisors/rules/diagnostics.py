@@ -6,6 +6,7 @@ import difflib
 from collections.abc import Iterable
 
 from supvisors.config import ConfigProblem
+from supvisors.runs import hide_url_secrets
 
 
 class Line(int):
@@ -53,6 +54,7 @@ class Diagnostics:
     def _make_problem(
         self, line: int, path: str, problem: str, hint: str, value: str
     ) -> ConfigProblem:
+        value = hide_url_secrets(value)
         return ConfigProblem(file_of(line, self._file), int(line), path, value, problem, hint, "")
 
 

@@ -32,6 +32,7 @@ from supvisors.runs import (
     ProgramReport,
     Run,
     RunCommand,
+    hide_url_secrets,
 )
 
 ERROR_LENGTH_MAX: Final = 200
@@ -577,7 +578,8 @@ class RunTracker:
         return run.has_passed or not self.instruction(namespec).readiness
 
     def _not_passed_reason(self, namespec: str) -> str:
-        return f"readiness {self.instruction(namespec).readiness} has not passed"[:ERROR_LENGTH_MAX]
+        check = hide_url_secrets(self.instruction(namespec).readiness)
+        return f"readiness {check} has not passed"[:ERROR_LENGTH_MAX]
 
     def _refresh_health(self, namespec: str) -> None:
         """Derive the health of an existing process from its state, its checks and their results."""

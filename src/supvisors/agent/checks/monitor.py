@@ -38,7 +38,7 @@ from supvisors.agent.local_actions import Supervisord
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.model import Check, CheckKind, ProcessRule
-from supvisors.runs import CheckOutcome, HealthState, Run
+from supvisors.runs import CheckOutcome, HealthState, Run, hide_url_secrets
 from supvisors.shared.run_tracker import ERROR_LENGTH_MAX
 from supvisors.system.file_limit import has_spare_files
 from supvisors.system.log import Log
@@ -471,7 +471,7 @@ class Monitor:
 
     def _reason(self, element: str, check: Check, result: str) -> str:
         """Return a text for `health_reason`. A long one loses part of its target, or its hint."""
-        subject = f"{element} {check.kind} {self._target(check)}".rstrip()
+        subject = f"{element} {check.kind} {hide_url_secrets(self._target(check))}".rstrip()
         if len(subject) + len(result) >= ERROR_LENGTH_MAX:
             subject = subject[: ERROR_LENGTH_MAX // 2]
             result = result.partition(". Hint:")[0]

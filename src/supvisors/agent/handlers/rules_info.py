@@ -6,12 +6,15 @@ element that the file omits is returned with its effective value.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
 from supvisors.api.results import NO_LIMIT
-from supvisors.model import ApplicationRule, ProcessRule, ProcessStatus
+from supvisors.model import ApplicationRule, Check, ProcessRule, ProcessStatus
 from supvisors.rules.checks import attributes_of
 from supvisors.rules.table import size_text
+from supvisors.runs import hide_url_secrets
 
 
 def application_rules(context: CommandContext, name: str) -> object:
@@ -72,8 +75,14 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
         "restart_limit": NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
         "extra_args": (rule.extra_args or strategies.extra_args).value,
         "self_fence": rule.self_fence,
-        "readiness": attributes_of(rule.readiness, "readiness") if rule.readiness else {},
-        "liveness": attributes_of(rule.liveness, "liveness") if rule.liveness else {},
+        "readiness": _attributes(rule.readiness, "readiness"),
+        "liveness": _attributes(rule.liveness, "liveness"),
         "memory_limit": size_text(rule.memory_limit_bytes) if rule.memory_limit_bytes else "",
         "requires": list(rule.requires),
     }
+
+
+def _attributes(check: Check | None, element: str) -> dict[str, str | int | bool]:
+    if check is None:
+        return {}
+    return attributes_of(replace(check, target=hide_url_secrets(check.target)), element)

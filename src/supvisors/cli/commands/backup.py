@@ -31,8 +31,9 @@ def backup(file: FileArgument, as_json: JsonOption = False, conf: ConfOption = N
     """Save the state of the cluster in a file.
 
     The backup has the hosts, fences, drains, stored rules, completed jobs, and the programs that
-    operators have started, stopped or disabled. It has no secret keys, tokens, NATS credentials,
-    extra arguments, configuration files or event journal. An existing FILE is replaced.
+    operators have started, stopped or disabled. It has no secret keys, HTTP tokens, NATS
+    credentials, extra arguments, configuration files or event journal. An existing FILE is
+    replaced.
     """
     # The file is renamed into place, which would replace a device such as /dev/stdout.
     path = os.path.realpath(file)
@@ -45,7 +46,7 @@ def backup(file: FileArgument, as_json: JsonOption = False, conf: ConfOption = N
         raise CommandError(
             f"cannot write {file} ({error.strerror})", "check the directory and the free space"
         ) from error
-    done = f"saved the state of the cluster in {file}; it has no secret keys, tokens or credentials"
+    done = f"saved the state of the cluster in {file}; it has no secrets, unless the rules have any"
     print_result("get_backup", {"file": path}, printable(done), as_json)
 
 

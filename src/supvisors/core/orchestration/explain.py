@@ -36,7 +36,7 @@ from supvisors.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.runs import Phase, Run
+from supvisors.runs import Phase, Run, hide_url_secrets
 
 #: A text names at most this many hosts.
 HOSTS_MAX: Final = 10
@@ -337,7 +337,7 @@ def readiness_check(rule: ProcessRule) -> str:
     """Return a phrase that names the readiness check of a program."""
     check = rule.readiness
     named = f" {check.kind} {check.target}".rstrip() if check is not None else ""
-    return f"its readiness check{named}"
+    return f"its readiness check{hide_url_secrets(named)}"
 
 
 def missed_readiness(rule: ProcessRule, run: Run | None) -> str:
