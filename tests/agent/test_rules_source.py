@@ -45,7 +45,7 @@ def test_stored_rules_allow_remote_arguments_only_if_the_file_does_or_directors_
     in_file: str, options: dict[str, str], expected: ExtraArgs
 ) -> None:
     source = source_with_file(in_file, **options)
-    record = source.check(rules_text("<extra_args>all</extra_args>"), "new.xml").record
+    record = source.check(rules_text("<extra_args>all</extra_args>"), "new.xml", {}).record
     rules = source.rules_for_core(record)
     assert rules is not None
     assert rules.process("web", "web_2").extra_args is expected

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.section import MASTER_LEASE_S, examine_rules, examine_section
+from supvisors.cli.conf.section import examine_rules, examine_section
 from supvisors.core.cluster.lease import TTL_S
+from supvisors.rules.validation import MASTER_LEASE_S
 from tests.cli.harness import BASE, write
 
 RULES = """<root><application name="db">

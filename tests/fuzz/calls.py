@@ -106,10 +106,10 @@ class _NoJoins:
 class _NoFiles:
     """A host that accepts neither a rules file nor a backup; their parsers are tested elsewhere."""
 
-    def check(self, text: bytes, file: str) -> NoReturn:
+    def check(self, text: bytes, file: str, processes: object) -> NoReturn:
         raise CommandRejectedError("FAILED", "no rules are accepted here")
 
-    def check_local_file(self) -> None:
+    def check_local_file(self, processes: object) -> None:
         return None
 
     def make(self) -> NoReturn:

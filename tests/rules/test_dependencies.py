@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.rules import lint_rules
+from supvisors.rules.validation import validate_rules
 from tests.rules.harness import book, errors_of, in_application, in_program
 
 
@@ -105,8 +106,19 @@ def test_entries_and_operands_that_this_host_lacks_are_warnings() -> None:
     formula = "<operational_status>'w.*' and 'bd'</operational_status>"
     web = program("web", 1, ":db, :bd, mail, mail:queue, mail:qeue, stor")
     rules = book(root(application("shop", formula, web)))
-    found = lint_rules(rules, {"shop": ["web", "db"], "mail": ["queue"]}, {}, None)
+    processes = {"shop": ["web", "db"], "mail": ["queue"]}
+    found = (
+        *validate_rules(rules, None, processes).warnings,
+        *lint_rules(rules, processes, {}, None),
+    )
     assert [warning.value for warning in found] == [":bd", "mail:qeue", "stor", "'w.*' and 'bd'"]
+
+
+def test_name_of_a_sibling_is_an_error_unless_an_application_has_that_name_too() -> None:
+    shop = application("shop", program("web", 1, "db, mail, ntp"), program("db", 1))
+    rules = book(root(shop, application("mail", program("queue", 1))))
+    found = validate_rules(rules, None, {"shop": ["web", "mail", "ntp"], "ntp": ["ntp"]})
+    assert [(error.value, error.hint) for error in found.problems] == [("db", "Write :db instead")]
 
 
 def crossed(inner: str) -> str:

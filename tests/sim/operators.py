@@ -325,12 +325,12 @@ class _RulesFile:
 
     host: Host
 
-    def check(self, text: bytes, file: str) -> CheckedRules:
+    def check(self, text: bytes, file: str, processes: object) -> CheckedRules:
         record = RulesRecord(digest=text.decode(), file=file)
         return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
 
-    def check_local_file(self) -> CheckedRules:
-        return self.check(self.host.rules_file.encode(), "rules.xml")
+    def check_local_file(self, processes: object) -> CheckedRules:
+        return self.check(self.host.rules_file.encode(), "rules.xml", processes)
 
 
 def _context(agent: Agent) -> handlers.CommandContext:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.agent.handlers.context import CheckedRules
+from supvisors.agent.handlers.context import CheckedRules, ProcessNames
 from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
 from supvisors.config import ConfigError, Settings
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
@@ -19,6 +19,7 @@ from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
 from supvisors.rules.changes import changes
 from supvisors.rules.table import BYTES_MAX
+from supvisors.rules.validation import validate_rules
 
 
 def text_of(record: RulesRecord) -> bytes:
@@ -121,13 +122,19 @@ class RulesSource:
 
     # --- for commands ----------------------------------------------------------------------
 
-    def check(self, text: bytes, file: str) -> CheckedRules:
-        """Validate a rules file against the host list, and compare it with the active rules."""
-        return self._check({file: text}, is_reload=False)
+    def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
+        """Validate a rules file for this cluster, and compare it with the active rules."""
+        return self._check({file: text}, processes, is_reload=False)
 
-    def _check(self, files: Mapping[str, bytes], *, is_reload: bool) -> CheckedRules:
+    def _check(
+        self, files: Mapping[str, bytes], processes: ProcessNames, *, is_reload: bool
+    ) -> CheckedRules:
         try:
             rules, warnings = parse_files(files, self._host_names(), self._settings())
+            found = validate_rules(rules, self._settings(), processes)
+            warnings += tuple(found.warnings)
+            if found.problems:
+                raise ConfigError(tuple(found.problems))
         except ConfigError as error:
             problem = f"the rules were not changed, because they are invalid: {error}"
             raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
@@ -139,7 +146,7 @@ class RulesSource:
             record, rules, active.digest, list(changes(active, rules)), list(map(str, warnings))
         )
 
-    def check_local_file(self) -> CheckedRules | None:
+    def check_local_file(self, processes: ProcessNames) -> CheckedRules | None:
         """Validate this host's rules files; return their rules and changes, or None without any."""
         settings = self._settings()
         if not settings.has_rules_files:
@@ -153,7 +160,7 @@ class RulesSource:
         except (ConfigError, OSError) as error:
             problem = f"the rules were not changed, because {host} cannot read them: {error}"
             raise CommandRejectedError("FAILED", problem) from error
-        checked = self._check(files, is_reload=True)
+        checked = self._check(files, processes, is_reload=True)
         if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
             file = " ".join(files)
             problem = (
@@ -162,6 +169,20 @@ class RulesSource:
             )
             raise CommandRejectedError("FAILED", problem)
         return checked
+
+    def why_not_hosts(self, count: int) -> str:
+        """Return the error that the active rules would newly have with `count` hosts, or ''."""
+        settings = self._settings()
+        if settings.quorum_follows and count > len(settings.addresses):
+            return ""  # one host can grow to three only through a pair, which `status` reports
+        now = validate_rules(self._active(), settings, None).problems
+        then = validate_rules(self._active(), settings, None, count).problems
+        if len(then) <= len(now):
+            return ""
+        return (
+            f"the rules would be invalid with {count} hosts: {then[-1]} Hint: change the quorum, "
+            "the rules or the other hosts first"
+        )
 
     # --- warnings --------------------------------------------------------------------------
 
@@ -195,11 +216,13 @@ class RulesSource:
             )
 
     def host_warnings(self) -> Iterator[str]:
-        """Yield a warning if the rules name hosts that have not joined the cluster.
+        """Yield warnings if the active rules do not fit the cluster's current options or hosts.
 
-        This applies only to directors in NATS mode, where such names are not a start-up error.
+        Only directors in NATS mode report unknown hosts, which are elsewhere a start-up error.
         """
         settings = self._settings()
+        for problem in validate_rules(self._active(), settings, None).problems[:1]:
+            yield f"the active rules are invalid in this cluster: {problem}"
         if settings.topology is not Topology.NATS or settings.is_member:
             return
         unknown = sorted(self._active().host_names.difference(self._host_names()))

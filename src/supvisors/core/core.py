@@ -6,7 +6,7 @@ described in `Core.handle`; otherwise an assertion fails.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeGuard
 
@@ -178,6 +178,7 @@ class Core:
         names: the address list.
         local: the name of this agent's address, which is one of `names`.
         rules: the local rules file, which applies unless the cluster has stored rules.
+        why_not_hosts: returns why the active rules do not allow a number of hosts, or ''.
         incarnation: the ID of this run of the agent.
         digests: hashes of the options and rules that must be identical on all hosts.
         probe_secret: the secret with which the local supervisord answers liveness probes, or '' if
@@ -192,6 +193,7 @@ class Core:
         *,
         rules: RuleBook = NO_RULES,
         parse_rules: RulesParser = lambda _record: None,
+        why_not_hosts: Callable[[int], str] = lambda _count: "",
         incarnation: str = "",
         digests: Digests = NO_DIGESTS,
         probe_secret: str = "",
@@ -221,7 +223,9 @@ class Core:
         )
         self._coordinator = coordinator
         self._rules = ActiveRules(shared, coordinator.table, digests.rules, parse_rules)
-        orchestrator = Orchestrator(shared, coordinator, options.policy, self._rules, probe_secret)
+        orchestrator = Orchestrator(
+            shared, coordinator, options.policy, self._rules, probe_secret, why_not_hosts
+        )
         self._orchestrator = orchestrator
         self._sequencer = EventSequencer(
             shared,

@@ -6,7 +6,7 @@ writes them to the table and sends their commands.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -103,7 +103,9 @@ class Orchestrator:
         policy: Policy,
         rules: ActiveRules,
         probe_secret: str,
+        why_not_hosts: Callable[[int], str],
     ) -> None:
+        self._why_not_hosts = why_not_hosts
         self._shared = shared
         self._coordinator = coordinator
         self._table = coordinator.table
@@ -234,6 +236,7 @@ class Orchestrator:
         """Carry out a request as the master, and return the records that it has written."""
         self._reconcile()
         self._check_can_execute(request)
+        self._check_rules_allow(request)
         if request.is_large:
             return self._store_document(request)
         records = []
@@ -303,6 +306,14 @@ class Orchestrator:
             raise MasterNotReadyError(text)
         if state is SupvisorsState.INITIALIZATION:
             raise MasterNotReadyError("the cluster is still initialising")
+
+    def _check_rules_allow(self, request: Request) -> None:
+        """Reject the addition or removal of hosts if it would make the active rules invalid."""
+        if request.action in ("add_address", "remove_address"):
+            hosts = set(self._shared.addresses.names)
+            change = hosts.union if request.action == "add_address" else hosts.difference
+            if why_not := self._why_not_hosts(len(change(request.names))):
+                raise RequestRejectedError("FAILED", why_not)
 
     def _change_host(self, request: Request) -> None:
         """Store a host's promotion or demotion, or free its name for another machine."""

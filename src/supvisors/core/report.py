@@ -306,6 +306,7 @@ class SelfReport:
         vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
+        requirements = self._orchestrator.reconciler.requirements
         hosts = list(diagnose(self._coordinator, self._local, digests=self.digests, now=now))
         hosts += map(Finding, self._coordinator.store.warnings)
         hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)
@@ -329,6 +330,7 @@ class SelfReport:
             (
                 *(each.warning for each in findings if each.warning),
                 *(() if is_member else self._orchestrator.slots.unknown_label_warnings()),
+                *(() if is_member else requirements.unknown_entry_warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,

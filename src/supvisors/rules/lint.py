@@ -10,7 +10,6 @@ from supvisors.formula import parse_formula
 from supvisors.model import NO_INDEX, is_label
 from supvisors.patterns import compile_pattern
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
-from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, in_file_order, join, name_hint
 
 _ELSEWHERE: Final = ". Ignore this if it exists only on other hosts"
@@ -45,35 +44,9 @@ def lint_rules(
         names = list(dict.fromkeys(name for group in groups for name in processes[group]))
         _check_programs(managed, names, diagnostics)
         _check_start_sequences(managed, names, diagnostics)
-        _check_requires(managed, names, processes, diagnostics)
         _check_formula(managed, names, diagnostics)
     _check_indexes(rules, indexes, hosts, diagnostics)
     return in_file_order(diagnostics.warnings)
-
-
-def _check_requires(
-    managed: ManagedApplication,
-    names: Sequence[str],
-    processes: Mapping[str, Sequence[str]],
-    diagnostics: Diagnostics,
-) -> None:
-    """Warn about the `requires` entries that this host does not have."""
-    entries = {
-        (*locate_entry(managed, program, entry), entry): None
-        for program in (None, *managed.programs)
-        for entry in (program or managed).rule.requires
-    }
-    for line, path, entry in entries:
-        group, _, name = entry.partition(":")
-        known = processes.get(group) if group else names
-        if known is None:
-            hint = name_hint(group, processes, "groups")
-        elif name and name not in known:
-            hint = name_hint(entry, (f"{group}:{each}" for each in known), "processes")
-        else:
-            continue
-        problem = f"this host does not have {entry}, and starts wait until some host runs it"
-        diagnostics.add_warning(line, path, problem, hint + _ELSEWHERE, entry)
 
 
 def _check_formula(

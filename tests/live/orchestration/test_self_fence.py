@@ -93,14 +93,15 @@ def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_progr
     def wait_explained(text: str) -> None:
         scenario.wait(lambda: text in str(master.why(DB)), f"'why' shows: {text}")
 
-    reload(0, 6)
+    reload(0, SELF_FENCE_S)
     master.restart_application("CONFIG", "shop", True)
     scenario.wait_recorded("started", DB, 2)
-    reload(6, 0)
-    scenario.assert_never(lambda: scenario.starts(DB) > 2, "the lease is still renewed", 10.0)
+    reload(SELF_FENCE_S, 0)
+    longer_s = SELF_FENCE_S + 4
+    scenario.assert_never(lambda: scenario.starts(DB) > 2, "the lease is still renewed", longer_s)
     host = scenario.wait_running(DB)
     scenario.hosts.kill_host(host)
-    wait_explained("before it has certainly stopped there, because self_fence is 6 s (")
+    wait_explained(f"it has certainly stopped there, because self_fence is {SELF_FENCE_S} s (")
     wait_replaced(scenario, host)
 
 

@@ -27,6 +27,9 @@ from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
 from supvisors.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 
+#: The names of the cluster's processes, by application.
+ProcessNames = Mapping[str, Sequence[str]]
+
 
 class CommandRejectedError(Exception):
     """A command was rejected or has failed.
@@ -89,10 +92,10 @@ class CheckedRules:
 class RulesChecker(Protocol):
     """Validates rules files. Both methods raise `CommandRejectedError` for an invalid one."""
 
-    def check(self, text: bytes, file: str) -> CheckedRules:
+    def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate the content of a rules file."""
 
-    def check_local_file(self) -> CheckedRules | None:
+    def check_local_file(self, processes: ProcessNames) -> CheckedRules | None:
         """Validate this host's `rules_file`; return None if the option is not set."""
 
 

@@ -28,7 +28,9 @@ NAMES_MAX: Final = 10
 def apply_rules(context: CommandContext, text: str, file: str, dry_run: bool) -> object:
     """Validate the text of a rules file, and store it as the rules of all hosts."""
     name = file[-FILE_NAME_LENGTH_MAX:] or "rules.xml"
-    checked = _checker(context).check(text.encode(errors="surrogatepass"), name)
+    checked = _checker(context).check(
+        text.encode(errors="surrogatepass"), name, _processes(context)
+    )
     body = RulesBody(
         digest=checked.record.digest,
         previous_digest=checked.previous_digest,
@@ -46,7 +48,7 @@ def apply_rules(context: CommandContext, text: str, file: str, dry_run: bool) ->
 def reload_rules(context: CommandContext) -> object:
     """Store this host's rules file as the rules of all hosts; return one line for each host."""
     lookup.check_master(context.view)
-    checked = _checker(context).check_local_file()
+    checked = _checker(context).check_local_file(_processes(context))
     if checked is None:
         problem = f"rules_file is not set on {context.view.local}"
         if not any(digest for _, digest in context.view.rules):
@@ -68,6 +70,13 @@ def reload_rules(context: CommandContext) -> object:
 def _checker(context: CommandContext) -> RulesChecker:
     assert context.rules_checker is not None, "every agent has one"
     return context.rules_checker
+
+
+def _processes(context: CommandContext) -> dict[str, list[str]]:
+    names: dict[str, list[str]] = {}
+    for status in context.view.processes:
+        names.setdefault(status.application_name, []).append(status.process_name)
+    return names
 
 
 def _master_request(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 from collections.abc import Mapping
 from typing import Annotated, Any, Final
 
@@ -11,9 +13,10 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.api.results import NO_LIMIT
-from supvisors.cli.commands.rules_apply import apply_rules
+from supvisors.cli.commands.rules_apply import apply_rules, local_conf, read_valid
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.section import settings_of
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
@@ -22,6 +25,8 @@ from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import Body, open_console, print_table
 from supvisors.client.supervisord import Server
+from supvisors.config import ConfigError
+from supvisors.rules import find_files
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 rules.command("check")(check_rules)
@@ -69,6 +74,12 @@ def reload_rules(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     It asks for no confirmation. If the file has an error, no host changes its rules. On a console
     (a member that may send commands), the file of a director is used.
     """
+    if (reading := local_conf(conf)) is not None:
+        with contextlib.suppress(ConfigError):  # the agent still has the previous options
+            settings = settings_of(reading)[0]
+            files = [] if settings.is_member else find_files(settings)
+            if files and all(os.access(file, os.R_OK) for file in files):
+                read_valid(files, reading)
     result = server.call(conf, "reload_rules")
     print_result("reload_rules", result, str(result), as_json)
 

@@ -7,14 +7,19 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.section import check_rules_files
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
+from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
+from supvisors.client.server_url import is_url
 from supvisors.config import ConfigError
-from supvisors.rules import parse_files, read_file
+from supvisors.rules import read_file
 from supvisors.shared.plain_text import in_xml, printable
 
 _OUTCOMES: Final = {
@@ -45,7 +50,7 @@ def apply_rules(
     rules_file. Hosts that join or return later get them too. Running programs keep running.
     """
     paths = sorted(set(map(os.path.abspath, files)))
-    text = _read(sorted(set(files), key=os.path.abspath))
+    text = read_valid(sorted(set(files), key=os.path.abspath), local_conf(conf))
     name = paths[0] if len(paths) == 1 else f"the combination of {', '.join(paths)}"
     supervisord = server.find_server(conf)
     if as_json and not (yes or dry_run):
@@ -61,18 +66,29 @@ def apply_rules(
     print_result("apply_rules", result, _outcome(result), as_json)
 
 
-def _read(files: list[str]) -> str:
-    """Return the rules files as one text, after the checks that need no cluster."""
+def local_conf(conf: str | None) -> ParsedConf | None:
+    """Return the configuration of the supervisord that is called, or None if `conf` is a URL."""
+    if conf is not None and is_url(conf):
+        return None
+    reading = supervisor_conf.read(conf_file.find(conf))
+    return reading if reading.parser is not None else None
+
+
+def read_valid(files: list[str], reading: ParsedConf | None) -> str:
+    """Return rules files as one text, or raise `CommandError` if `rules check` rejects them.
+
+    The hosts and the options are left to the agent, which knows the ones that are in use.
+    """
     try:
-        data = parse_files({file: read_file(file) for file in files}, None)[0].text
+        found = check_rules_files({file: read_file(file) for file in files}, reading, None)
     except OSError as error:
         raise CommandError(
             f"cannot read {error.filename} ({error.strerror})", "give the path of a rules file"
         ) from error
-    except ConfigError as error:
-        problem = f"the rules were not changed, because they are invalid: {error}"
-        raise CommandError(problem) from error
-    return in_xml(data.decode())  # a comment may have characters that XML-RPC cannot carry
+    if found.rules is None:
+        invalid = ConfigError(found.faults)
+        raise CommandError(f"the rules were not changed, because they are invalid: {invalid}")
+    return in_xml(found.rules.text.decode())  # XML-RPC cannot carry all characters of a comment
 
 
 def _preview(body: Any) -> str:

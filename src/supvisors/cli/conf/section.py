@@ -16,10 +16,10 @@ from supvisors.cli.conf.health_checks import health_check_errors, ignored_check_
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
-from supvisors.model import Topology
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import ClusterRules, lint_rules, parse_files, read_configured_files, read_file
-from supvisors.rules.diagnostics import Diagnostics, join
+from supvisors.rules.diagnostics import in_file_order
+from supvisors.rules.validation import validate_rules
 from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
 from supvisors.storage import directory_check
@@ -37,10 +37,6 @@ from supvisors.system.host_facts import host_facts
 
 #: Extracts the host names from an `address_list`, even if it is invalid.
 _HOST_NAMES: Final = re.compile(r"(?:^|,)\s*<?([\w.-]+)")
-#: From the detection of a master's failure to the first renewal by its successor.
-ELECTION_TICKS: Final = 3
-#: How long the lease of a failed master blocks its successor in NATS mode.
-MASTER_LEASE_S: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +99,7 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
             rules_findings = RulesFindings(None, error.problems, ())
         else:
             names = _host_names(reading, usable, invalid)
-            rules_findings = _check_rules_files(files, reading, names, settings, usable)
+            rules_findings = check_rules_files(files, reading, names, settings, usable)
     # A supervisord that runs as root raises the hard limit of open files to `minfds`.
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
@@ -148,7 +144,7 @@ def examine_rules(file: str, reading: ParsedConf | None, *more: str) -> RulesFin
             hint = "Check the path and the permissions"
             return RulesFindings(None, (ConfigProblem(path, None, "", "", problem, hint, ""),), ())
     if reading is None or reading.parser is None:
-        return _check_rules_files(files, None, None)
+        return check_rules_files(files, None, None)
     invalid: set[str] = set()
     settings: Settings | None = None
     try:
@@ -157,7 +153,7 @@ def examine_rules(file: str, reading: ParsedConf | None, *more: str) -> RulesFin
     except ConfigError as error:
         usable, invalid = _settings_without_invalid_options(reading, error)
     names = _host_names(reading, usable, invalid) if usable is not None else None
-    return _check_rules_files(files, reading, names, settings, usable)
+    return check_rules_files(files, reading, names, settings, usable)
 
 
 def _host_names(reading: ParsedConf, usable: Settings, invalid: Set[str]) -> list[str] | None:
@@ -265,7 +261,7 @@ def _missing_log_directory(reading: ParsedConf, settings: Settings) -> Iterator[
         yield problem_at(reading, SECTION, "logfile", problem, hint, settings.logfile)
 
 
-def _check_rules_files(
+def check_rules_files(
     files: Mapping[str, bytes],
     reading: ParsedConf | None,
     names: Sequence[str] | None,
@@ -288,14 +284,16 @@ def _check_rules_files(
         )
     except ConfigError as error:
         return RulesFindings(None, error.problems, error.warnings)
-    if reading is None:
-        return RulesFindings(rules, (), warnings)
-    mismatches = lint_rules(rules, reading.processes, reading.indexes, names)
-    errors = self_fence_errors(rules, settings) if settings is not None else ()
-    errors += tuple(_autostarted_without_lease(reading, rules))
-    errors += tuple(health_check_errors(reading, rules))
-    warnings = (*warnings, *mismatches, *_autostarted(reading, rules))
-    warnings += tuple(ignored_check_options(reading))
+    found = validate_rules(rules, settings, reading.processes if reading else {})
+    errors = tuple(found.problems)
+    if reading is not None:
+        mismatches = lint_rules(rules, reading.processes, reading.indexes, names)
+        errors += (
+            *_autostarted_without_lease(reading, rules),
+            *health_check_errors(reading, rules),
+        )
+        warnings += in_file_order((*mismatches, *found.warnings))
+        warnings += (*_autostarted(reading, rules), *ignored_check_options(reading))
     return RulesFindings(None if errors else rules, errors, warnings)
 
 
@@ -321,55 +319,3 @@ def _autostarted(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigPro
             )
             option = "autostart" if value else ""
             yield problem_at(reading, section, option, problem, "Set autostart = false", value)
-
-
-def self_fence_min_s(settings: Settings) -> int:
-    """Return the fewest seconds that a disconnected host may wait before it stops a program.
-
-    This is the time that two master failovers take, so that an election stops nothing.
-    """
-    detection_s = settings.tick_period_s * settings.inactivity_ticks
-    if settings.topology is Topology.NATS:
-        detection_s = max(detection_s, MASTER_LEASE_S)
-    return 2 * (detection_s + ELECTION_TICKS * settings.tick_period_s)
-
-
-def self_fence_errors(rules: ClusterRules, settings: Settings) -> tuple[ConfigProblem, ...]:
-    """Return errors if a `<self_fence>` timeout is too short or the quorum allows two masters.
-
-    With `<self_fence>`, a host that is disconnected from the cluster stops the program after a
-    timeout, so that the program never runs twice.
-    """
-    found = Diagnostics(rules.file)
-    elements = list(_self_fence_elements(rules))
-    min_s = self_fence_min_s(settings)
-    for line, path, seconds in elements:
-        if seconds < min_s:
-            problem = (
-                f"the time is shorter than two changes of master, which take {min_s} s with these "
-                "options, so an election could stop the program"
-            )
-            fix = f"Use at least {min_s}, or lower tick_period or inactivity_ticks"
-            found.add_error(line, path, problem, fix, str(seconds))
-    count = len(settings.voters or settings.addresses)
-    # A star always needs a majority, and in NATS mode the servers provide it.
-    if elements and settings.topology is Topology.MESH and 2 * settings.quorum <= count:
-        line, path, seconds = elements[0]
-        problem = (
-            f"the quorum is {settings.quorum} of {count} directors, so both sides of a network "
-            "partition can have a master"
-        )
-        fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
-        found.add_error(line, path, problem, fix, str(seconds))
-    return tuple(found.problems)
-
-
-def _self_fence_elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:
-    """Yield the line number, XML path and timeout of each `self_fence` that is not inherited."""
-    for application in rules.declared:
-        inherited = application.rule.self_fence
-        if inherited:
-            yield application.line, join(application.path, "self_fence"), inherited
-        for program in application.programs:
-            if program.rule.self_fence not in (0, inherited):
-                yield program.line, join(program.path, "self_fence"), program.rule.self_fence

@@ -167,6 +167,19 @@ class RequirementTracker:
             and self.is_unmet(process.namespec)
         )
 
+    def unknown_entry_warnings(self) -> Iterator[str]:
+        """Yield a warning for each entry that no host has, even while its dependents run."""
+        for entry, dependents in self.index.dependents.items():
+            if self._processes.find(entry) or self._processes.members(entry):
+                continue
+            if name := min(filter(self._processes.find, dependents), default=""):
+                sibling = self._processes.find(f"{application_of(name)}:{entry}")
+                fix = f"write :{entry}" if sibling else "add it to a host, or correct its name"
+                yield (
+                    f"{name} cannot start or fail over, because it requires {entry}, which no "
+                    f"known host has. Hint: {fix} in <requires>"
+                )
+
     def describe(self, entry: str) -> str:
         """Return a phrase for the state of an unmet entry, such as "is STOPPED"."""
         name = min(self.index.deciding(entry), default="")

@@ -1,0 +1,112 @@
+"""Checks that well-formed rules can work in a cluster, given its options, hosts and processes.
+
+Every command that checks or changes the rules or the hosts uses `validate_rules`. Loading rules
+does not, because an agent that refused to start would stop the failover of all other programs too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Final
+
+from supvisors.config import Settings
+from supvisors.config.settings import default_quorum
+from supvisors.model import Topology
+from supvisors.rules.cluster_rules import ClusterRules
+from supvisors.rules.dependencies import locate_entry
+from supvisors.rules.diagnostics import Diagnostics, join, name_hint
+
+#: From the detection of a master's failure to the first renewal by its successor.
+ELECTION_TICKS: Final = 3
+#: How long the lease of a failed master blocks its successor in NATS mode.
+MASTER_LEASE_S: Final = 10
+
+
+def validate_rules(
+    rules: ClusterRules,
+    settings: Settings | None,
+    processes: Mapping[str, Collection[str]] | None,
+    host_count: int = 0,
+) -> Diagnostics:
+    """Return the errors and warnings about using rules in a cluster.
+
+    Args:
+        settings: None skips the checks that need the options.
+        processes: the known process names of each group. None skips the checks that need them.
+        host_count: the number of hosts after a planned change, or 0 for the hosts in `settings`.
+    """
+    found = Diagnostics(rules.file)
+    if settings is not None:
+        _check_self_fence(rules, settings, host_count or len(settings.addresses), found)
+    if processes is not None:
+        _check_requires(rules, processes, found)
+    return found
+
+
+def _check_self_fence(
+    rules: ClusterRules, settings: Settings, host_count: int, found: Diagnostics
+) -> None:
+    """Report a timeout that an election could exceed, and a quorum that allows two masters."""
+    elements = list(_self_fence_elements(rules))
+    detection_s = settings.tick_period_s * settings.inactivity_ticks
+    if settings.topology is Topology.NATS:
+        detection_s = max(detection_s, MASTER_LEASE_S)
+    min_s = 2 * (detection_s + ELECTION_TICKS * settings.tick_period_s)
+    for line, path, seconds in elements:
+        if seconds < min_s:
+            problem = (
+                f"the time is shorter than two changes of master, which take {min_s} s with these "
+                "options, so an election could stop the program"
+            )
+            fix = f"Use at least {min_s}, or lower tick_period or inactivity_ticks"
+            found.add_error(line, path, problem, fix, str(seconds))
+    count = len(settings.voters) or host_count
+    quorum = default_quorum(count) if settings.quorum_follows else settings.quorum
+    # A star always needs a majority, and in NATS mode the servers provide it.
+    if elements and settings.topology is Topology.MESH and 2 * quorum <= count:
+        line, path, seconds = elements[0]
+        problem = (
+            f"the quorum is {quorum} of {count} directors, so both sides of a network partition "
+            "can have a master"
+        )
+        fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
+        found.add_error(line, path, problem, fix, str(seconds))
+
+
+def _self_fence_elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:
+    """Yield the line number, XML path and timeout of each `self_fence` that is not inherited."""
+    for application in rules.declared:
+        inherited = application.rule.self_fence
+        if inherited:
+            yield application.line, join(application.path, "self_fence"), inherited
+        for program in application.programs:
+            if program.rule.self_fence not in (0, inherited):
+                yield program.line, join(program.path, "self_fence"), program.rule.self_fence
+
+
+def _check_requires(
+    rules: ClusterRules, processes: Mapping[str, Collection[str]], found: Diagnostics
+) -> None:
+    """Reject a process that is written as an application, and warn about other unknown entries."""
+    for managed in rules.declared:
+        entries = {
+            (*locate_entry(managed, program, entry), entry): None
+            for program in (None, *managed.programs)
+            for entry in (program or managed).rule.requires
+        }
+        groups = [each for each in processes if entries and rules.application_of(each) is managed]
+        names = list(dict.fromkeys(name for group in groups for name in processes[group]))
+        siblings = {*names, *(each.text for each in managed.programs if not each.is_pattern)}
+        for line, path, entry in entries:
+            group, _, name = entry.partition(":")
+            known = processes.get(group) if group else names
+            if known is None and entry in siblings and entry not in rules.applications:
+                problem = f"{entry} is a process, but an entry without a colon names an application"
+                found.add_error(line, path, problem, f"Write :{entry} instead", entry)
+            elif groups and (known is None or (name and name not in known)):
+                problem = f"{entry} is unknown, so starts and failovers wait until a host runs it"
+                hint = name_hint(group, processes, "groups")
+                if known is not None:
+                    hint = name_hint(entry, (f"{group}:{each}" for each in known), "processes")
+                hint += ". Ignore this if it exists on another host"
+                found.add_warning(line, path, problem, hint, entry)
