@@ -306,6 +306,8 @@ class Host:
             self._start_agent()
             self._wait_for_report(f"127.0.0.1:{port}")
             pause(duration_s)
+            listener.close()
+            self._wait_for_recovery(f"127.0.0.1:{port}")
 
     def delay_address(self, net: Net, duration_s: float) -> None:
         """Cut the power, and boot while the IP address is not assigned yet."""

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import subprocess
+from contextlib import ExitStack, closing
 from pathlib import Path
 from xmlrpc.client import Fault
 
 import pytest
 
+from supvisors.cli.top.port_reader import LIVE, PortReader
 from tests.cli.harness import run
 from tests.live.harness import BASE, LiveHost, wait_for
 from tests.ports import internal_port
-from tests.web.harness import HTTP_PROGRAM, hosted, make_certificate
+from tests.web.harness import HTTP_PROGRAM, PROGRAMS, hosted, make_certificate, receiving
 
 RETRYING = "retrying automatically"
 #: Runs a command in a new network namespace that has only the loopback addresses.
@@ -54,18 +57,16 @@ def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(host: Live
         """
     )
     with socket.create_server(("127.0.0.1", port)):
-        with socket.create_server(("127.0.0.1", host.event_port)):
-            host.start(ready=False)
-            wait_check_fails(host, RETRYING, "logfile", "No such file")
-            logs.mkdir(0o700)
-            wait_check_fails(host, RETRYING, "rules_file", "No such file")
-            rules.write_text("<root/>")
-            wait_check_fails(host, RETRYING, "event_port", f"sport = :{host.event_port}")
+        host.start(ready=False)
+        wait_check_fails(host, RETRYING, "logfile", "No such file")
+        logs.mkdir(0o700)
+        wait_check_fails(host, RETRYING, "rules_file", "No such file")
+        rules.write_text("<root/>")
         wait_check_fails(host, RETRYING, "internal_port", f"sport = :{port}")
         wait_for(lambda: f"sport = :{port}" in host.info("supvisors")["description"], host.log)
     wait_for(lambda: "agent ready" in host.agent_log(), host.agent_log)
     assert RETRYING not in status_check(host)[1]
-    assert "event_port" in host.log()
+    assert "internal_port" in host.log()
 
 
 @pytest.mark.long("live-long")
@@ -73,11 +74,13 @@ def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(host: Live
 def test_earlier_start_retries_on_a_busy_port_are_not_reported_as_a_crash_loop(
     host: LiveHost, has_run_before: bool
 ) -> None:
-    host.write()
+    port = internal_port()
+    hosts = f"<alpha>127.0.0.1:{port}, <beta>127.0.0.1:{internal_port()}"
+    host.write("", f"address_list = {hosts}\nevent_port = {host.event_port}\nsynchro_timeout = 1")
     if has_run_before:
         host.start()
         host.ctl("stop", "supvisors")
-    with socket.create_server(("127.0.0.1", host.event_port)):
+    with socket.create_server(("127.0.0.1", port)):
         if has_run_before:
             host.rpc().supervisor.startProcess("supvisors", False)
         else:
@@ -85,6 +88,38 @@ def test_earlier_start_retries_on_a_busy_port_are_not_reported_as_a_crash_loop(
         wait_for(lambda: host.agent_log().count("cannot start yet") >= 3, host.agent_log)
     host.wait_ready()
     assert "crash loop" not in status_check(host)[1]
+
+
+def test_programs_are_managed_while_the_event_port_is_held_and_its_clients_recover(
+    tmp_path: Path,
+) -> None:
+    rules = tmp_path / "rules.xml"
+    start = "<start_sequence>1</start_sequence>"
+    radio = (
+        f'<application name="radio">{start}<program name="radio">{start}</program></application>'
+    )
+    rules.write_text(f"<root>{radio}</root>")
+    with hosted(tmp_path) as host, receiving() as receiver, ExitStack() as stack:
+        port = host.supervisord.event_port
+        hook = f"[supvisors_hook:chat]\nurl = {receiver.url}/chat\nstate = FATAL"
+        host.write(PROGRAMS + hook, f"rules_file = {rules}")
+        with socket.create_server(("127.0.0.1", port)) as holder:
+            top = stack.enter_context(closing(PortReader("127.0.0.1", port, None)))
+            host.supervisord.start()
+            wait_for(lambda: host.supervisord.info("radio")["pid"], host.supervisord.agent_log)
+            wait_check_fails(host.supervisord, RETRYING, "event_port", f"sport = :{port}")
+            wait_for(lambda: host.anonymous.status_of("applications") == 200, host.log)
+            # After invalid data, ZeroMQ never connects again by itself.
+            while select.select([holder], [], [], 0)[0]:
+                stack.enter_context(holder.accept()[0]).sendall(
+                    b"\xff" + bytes(8) + b"\x7f\x03" * 40
+                )
+
+        wait_check_passes(host.supervisord)
+        wait_for(lambda: host.anonymous.metric("agent_up") == 1, host.log)
+        host.spawn("crash")
+        assert "crash:crash is FATAL" in receiver.wait("/chat")[0]["text"]
+        wait_for(lambda: top.read() is not None and top.freshness() == LIVE, top.freshness)
 
 
 def test_the_http_server_listens_once_its_port_is_free(tmp_path: Path) -> None:

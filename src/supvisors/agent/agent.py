@@ -560,7 +560,8 @@ class Agent:
         summary = self._router.summary()
         health = summary.application_health if summary.master and summary.quorum else {}
         self._events.availability.observe(time.time_ns() // 1_000_000, health)
-        return SummaryUpdate(summary, self._config.settings.event_port)
+        port = self._config.settings.event_port if self._events.has_local_port else None
+        return SummaryUpdate(summary, port)
 
     def _local_summary(self) -> ClusterSummary:
         view = self._router.complete_view(self._with_own_warnings(self._core.brief_view()))

@@ -249,28 +249,34 @@ async def open_events(
 ) -> EventService:
     """Bind the event ports, open the journal if it is enabled, and return the event service.
 
+    Programs are managed without these ports, and any local user can take them. A port that is not
+    available is therefore opened in the background.
+
     Raises:
-        StartupError: `event_port` cannot be bound on loopback.
+        StartupError: the agent's user may not use `event_port`.
     """
     loop = asyncio.get_running_loop()
     deadline = loop.time() + BIND_TIMEOUT_S
-    while True:
+    ports: list[EventPort] = []
+    while not ports and loop.time() < deadline:
         try:
-            port = _open_port(settings, hello, HOST)
-            break
+            ports.append(_open_port(settings, hello, HOST))
         except ConfigError as error:
-            if loop.time() > deadline or not error.is_temporary:
+            if not error.is_temporary:
                 raise _startup_error(error.problems) from error
-        await asyncio.sleep(BIND_RETRY_S)
-    journal = open_journal(settings, log)
-    if settings.event_host is None:
-        return EventService([port], journal, None, log)
-    assert keys is not None, "event_host without keys is refused"
-    assert settings.state_dir is not None, "keys lie in state_dir"
-    auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
-    events = EventService([port], journal, auth, log)
-    # Only remote event clients need this address, so the cluster does not wait for it.
-    events.add_port(partial(_open_port, settings, hello, settings.event_host, auth))
+            await asyncio.sleep(BIND_RETRY_S)
+    auth = None
+    if settings.event_host is not None:
+        assert keys is not None, "event_host without keys is refused"
+        assert settings.state_dir is not None, "keys lie in state_dir"
+        auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
+    events = EventService(ports, open_journal(settings, log), auth, log)
+    if not ports:
+        effect = "local event clients, the web UI and hooks receive nothing"
+        events.add_port(partial(_open_port, settings, hello, HOST), effect)
+    if settings.event_host is not None:
+        effect = "event clients on other hosts cannot connect"
+        events.add_port(partial(_open_port, settings, hello, settings.event_host, auth), effect)
     return events
 
 

@@ -93,7 +93,8 @@ class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):
     """Sends the HTTP server the cluster summary, on connection and whenever it changes."""
 
     board: ClusterSummary
-    event_port: int
+    #: None while another process holds the port, which could publish false statuses there.
+    event_port: int | None
 
 
 class HttpWarnings(msgspec.Struct, frozen=True, tag="warnings"):

@@ -21,7 +21,7 @@ from supvisors.journal.pending_journal import PendingJournal
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
 from supvisors.model import AddressState, AddressStatus
-from supvisors.publisher import ClientAuth, EventPort, Publisher
+from supvisors.publisher import ClientAuth, EventPort, Port, Publisher
 from supvisors.publisher.publisher import ReplaySource
 from supvisors.publisher.zmtp import Violation
 from supvisors.system.clock import wall_clock_ms
@@ -55,7 +55,7 @@ class EventService:
     Requires a running event loop. Closing it also closes the ports, the journal and `auth`.
 
     Args:
-        ports: the event ports, the unencrypted one first.
+        ports: the event ports that are open already.
         auth: authenticates the clients of the encrypted port; None if there is no such port.
     """
 
@@ -87,17 +87,22 @@ class EventService:
         for fileno in self._filenos:
             self._loop.add_reader(fileno, self._drain)
         self._heartbeat_timer = self._loop.call_soon(self._send_heartbeat)
-        self._retry = Retry("event clients on other hosts cannot connect", log)
-        self._add_port_task: asyncio.Task[None] | None = None
+        self._port_retries: dict[Retry, asyncio.Task[None]] = {}
         if self._pending is not None:
             self._pending.start(self._attach)
 
-    def add_port(self, open_port: Callable[[], EventPort]) -> None:
-        """Open the port for other hosts in the background, retrying after each `ConfigError`."""
-        self._add_port_task = start_task(self._add_port(open_port))
+    def add_port(self, open_port: Callable[[], EventPort], effect: str) -> None:
+        """Open a port in the background. After a `ConfigError`, warn of `effect` and retry."""
+        retry = Retry(effect, self._log)
+        self._port_retries[retry] = start_task(self._add_port(retry, open_port))
 
-    async def _add_port(self, open_port: Callable[[], EventPort]) -> None:
-        port = await self._retry.run(open_port)
+    @property
+    def has_local_port(self) -> bool:
+        """Whether the unencrypted port is open."""
+        return any(isinstance(port, Port) for port in self._publisher.ports)
+
+    async def _add_port(self, retry: Retry, open_port: Callable[[], EventPort]) -> None:
+        port = await retry.run(open_port)
         self._publisher.add_port(port)
         for fileno in port.filenos():
             self._filenos.append(fileno)
@@ -251,13 +256,14 @@ class EventService:
             "that connect to event_port"
             for why, (count, _) in sorted(self._recent_disconnects.items())
         )
-        return [*self._retry.warnings, *found, *self._publisher.warnings(), *disconnects]
+        closed = (warning for retry in self._port_retries for warning in retry.warnings)
+        return [*closed, *found, *self._publisher.warnings(), *disconnects]
 
     def close(self) -> None:
         """Send the queued messages, store the remaining events, and close everything."""
         self._heartbeat_timer.cancel()
-        if self._add_port_task is not None:
-            self._add_port_task.cancel()
+        for task in self._port_retries.values():
+            task.cancel()
         if self._serve_timer is not None:
             self._serve_timer.cancel()
         for fileno in self._filenos:

@@ -27,6 +27,9 @@ from supvisors.wire.sync.watermarks import Cursor
 LIVE: Final = "live"
 #: After this long without a message, the state is stale. A publisher sends a heartbeat each second.
 STALE_S: Final = 3.0
+#: After this long without a message, the local port is connected again. ZeroMQ would not do that if
+#: another program has held the port, and has sent invalid data or keeps the connection open.
+RECONNECT_S: Final = 5.0
 #: How long messages are read before key presses are handled again.
 BATCH_S: Final = 0.1
 #: The number of stored events to fetch from the agent's journal at the start.
@@ -89,6 +92,9 @@ class PortReader:
                 recv_monitor_message(self._monitor)["event"] == zmq.EVENT_DISCONNECTED
             )
         notifications = self._read_batch()
+        if self._curve is None and now_s() > self._active_s + RECONNECT_S:
+            self._close_socket()
+            self._connect()
         if self._knows_journal:
             return notifications
         if self._machine.is_current:
@@ -113,6 +119,7 @@ class PortReader:
                 frames = self._socket.recv_multipart(zmq.NOBLOCK)
                 notifications += self._sync_socket.handle(read_s, frames)
                 self._received_s = self._empty_s
+                self._active_s = read_s
             except WireError:
                 self.malformed_count += 1
             except zmq.Again:
@@ -126,9 +133,15 @@ class PortReader:
         self._machine = machine
         self.cluster = machine.cluster
         self.is_disconnected = False
-        endpoint = endpoint_of(self.host, self._port)
         self._sync_socket = SyncSocket(machine)
-        self._socket = self._sync_socket.connect(self._context, endpoint, self._curve)
+        self._connect()
+
+    def _connect(self) -> None:
+        self._active_s = now_s()
+        endpoint = endpoint_of(self.host, self._port)
+        self._socket: zmq.Socket[bytes] = self._sync_socket.connect(
+            self._context, endpoint, self._curve
+        )
         self._monitor = self._socket.get_monitor_socket(
             zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED,
             f"inproc://supvisors.top.{secrets.token_hex(8)}",

@@ -90,7 +90,7 @@ class Feed:
             self._link.close()
             self._port = None
             self.is_joined = False
-        elif self._port is None:
+        elif self._port is None and update.event_port is not None:
             self._port = update.event_port
             self._link.connect(self._port)
         self._update_summary(self.summary if update is None else update.board)
