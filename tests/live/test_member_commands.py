@@ -7,6 +7,7 @@ import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
+from xmlrpc.client import Fault
 
 import pytest
 
@@ -157,3 +158,18 @@ def test_a_url_with_credentials_changes_the_log_level_of_that_agent_only(
     wait_for(lambda: " debug " in since("debug"), desk.agent_log)
     assert since("error").splitlines()[0].endswith("level=debug")
     assert "log level changed" not in star.hosts.by_name["hub"].agent_log()
+
+
+def test_the_log_level_of_another_host_is_set_from_a_console_and_from_a_director(
+    star: Star,
+) -> None:
+    desk = star.hosts.by_name["desk"]
+    hub = star.hosts.by_name["hub"]
+    star.run("loglevel warn --address hub")
+    wait_for(lambda: "log level changed level=warn" in hub.agent_log(), hub.agent_log)
+    assert hub.rpc().supvisors.change_log_level("critical", "desk") is True
+    wait_for(lambda: "log level changed level=critical" in desk.agent_log(), desk.agent_log)
+    assert "changed level=warn" not in desk.agent_log()
+    assert "changed level=critical" not in hub.agent_log()
+    with pytest.raises(Fault, match="BAD_NAME"):
+        hub.rpc().supvisors.change_log_level("debug", "nowhere")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import BrowserContext, expect
 
+from tests.live.harness import wait_for
 from tests.page.browser import Tab
 from tests.page.shop import Shop
 from tests.page.test_actions import finish
@@ -56,7 +57,7 @@ def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> No
     assert tab.inspect("tables-2") == []
 
 
-def test_start_here_and_the_log_level_apply_to_the_serving_host(
+def test_start_here_applies_to_the_serving_host_and_the_log_level_to_any_host(
     context: BrowserContext, shop: Shop
 ) -> None:
     tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
@@ -64,9 +65,10 @@ def test_start_here_and_the_log_level_apply_to_the_serving_host(
     tab.button("Start here tool:idle").click()
     finish(tab, "Start here tool:idle")
     assert shop.places("tool:idle") == ["gamma"]
-    tab.go("hosts?show=host:gamma")
+    tab.go("hosts?show=host:beta")
     tab.button("Set log level").click()
     tab.dialog.get_by_label("Level").select_option("warn")
-    tab.button("Set the log level of gamma").click()
-    finish(tab, "Set the log level of gamma")
+    tab.button("Set the log level of beta").click()
+    finish(tab, "Set the log level of beta")
+    wait_for(lambda: "log level changed level=warn" in shop.supervisords["beta"].agent_log())
     tab.wait_consistent(shop.conf)

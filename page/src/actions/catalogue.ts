@@ -311,15 +311,12 @@ export function hostActions(name: string): Action[] {
       label: "Set log level",
       title: `Set the log level of ${name}`,
       command: "change_log_level",
-      params: {},
+      params: { address: name },
       field: {
         param: "level",
         label: "Level",
         options: () => ["critical", "error", "warn", "info", "debug"],
       },
-      off:
-        name !== seenBy.value &&
-        `only the agent that serves this page can be changed; run 'supvisors loglevel' on ${name}`,
       consequence: "The level applies to the agent's log, until the agent restarts.",
     },
   ]);

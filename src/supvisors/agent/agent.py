@@ -196,6 +196,7 @@ class Agent:
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
             HostMaintenance(hello).perform,
             lambda host_count: check_director(config.settings, host_count, log),
+            log,
         )
         self._join_service = JoinService(
             lambda: config.settings,
@@ -512,15 +513,9 @@ class Agent:
             rules_checker=self._rules,
             preview_removal=self._core.preview_removal,
             backups=BackupFile(self._core.backups, settings.cluster_name),
-            set_log_level=self._set_log_level,
             availability=self._events.availability.of,
             why_application=self._core.why_application,
         )
-
-    def _set_log_level(self, level: str) -> None:
-        self._log.set_level("info")  # the change is logged at any old and new level
-        self._log.write("info", "log level changed", [("level", level)])
-        self._log.set_level(level)
 
     def _explain(self, namespec: str) -> ProcessExplanation | None:
         found = self._core.why(namespec)

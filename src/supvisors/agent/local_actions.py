@@ -18,6 +18,7 @@ from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.inputs import Input, LocalResult
 from supvisors.core.messages import MaintenanceAction
 from supvisors.core.outputs import RunLocal
+from supvisors.system.log import LEVELS, Log
 
 NS_PER_S: Final = 1_000_000_000
 
@@ -52,7 +53,9 @@ class LocalActions:
             [str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]
         ],
         check_director: Callable[[int], Awaitable[str]],
+        log: Log,
     ) -> None:
+        self._log = log
         self._check_director = check_director
         self._measure = measure
         self._maintenance = maintenance
@@ -71,7 +74,7 @@ class LocalActions:
         task.add_done_callback(self._on_task_done)
 
     async def _perform(self, call: RunLocal) -> None:
-        if call.action in ("statistics", "check_director"):
+        if call.action in ("statistics", "check_director", "log_level"):
             self._handle_input(await self._perform_in_agent(call))
             return
         arguments = _arguments(call)
@@ -93,6 +96,13 @@ class LocalActions:
             self._handle_input(LocalResult(call.call_id, done.fault, done.text, done.result))
 
     async def _perform_in_agent(self, call: RunLocal) -> LocalResult:
+        if call.action == "log_level":
+            if call.argument not in LEVELS:  # a peer can send anything
+                return LocalResult(call.call_id, "BAD_ARGUMENTS", "unknown log level")
+            self._log.set_level("info")  # the change is logged at any old and new level
+            self._log.write("info", "log level changed", [("level", call.argument)])
+            self._log.set_level(call.argument)
+            return LocalResult(call.call_id)
         try:
             if call.action == "check_director":
                 host_count = int(call.argument) if call.argument.isdecimal() else 1

@@ -138,6 +138,7 @@ _DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=
 _FORCE = Parameter("force", bool, "Accept a backup of another cluster.", default=False)
 _PATTERN = Parameter("pattern", str, "A regular expression to search for in each `group:name`.")
 _LEVEL = Parameter("level", str, "`critical`, `error`, `warn`, `info` or `debug`.")
+_AGENT = Parameter("address", str, "The name of a host; leave it empty for the called host.", "")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter(
     "role", str, "The role of the browser session, which sets its permissions.", "operate"
@@ -260,8 +261,8 @@ _ROWS: Final = (
                 "Return the progress of the last update on a host.",
                 (_ADDRESS,), results.UpdateBody),
     CommandSpec("change_log_level", _ADMIN, "POST /loglevel",
-                "Set the log level of the agent that receives the call, until it restarts.",
-                (_LEVEL,)),
+                "Set the log level of a host's agent, until that agent restarts.",
+                (_LEVEL, _AGENT)),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
                 "Return the status of all applications.", (), list[results.ApplicationBody]),

@@ -79,7 +79,7 @@ GROUPS: Final = {
         "conciliate": CommandRow(
             "commands.conflicts", "Resolve conflicts by stopping duplicate copies of programs."
         ),
-        "loglevel": CommandRow("commands.debug", "Change the log level of this host's agent."),
+        "loglevel": CommandRow("commands.debug", "Change the log level of a host's agent."),
         "debug": CommandRow("commands.debug", "Collect information for a bug report."),
     },
     "Manage hosts": {

@@ -598,11 +598,11 @@ class RemoteQuery:
         namespec: the process, if the action concerns one.
         argument: for `tail`, a channel and a number of bytes, optionally followed by an offset and
             a file ID. For `statistics`, `host` or `processes`. For `update`, the digest that
-            `reread` returned.
+            `reread` returned. For `log_level`, the name of the level.
     """
 
     request: RequestId
-    action: Literal["tail", "statistics"] | MaintenanceAction
+    action: Literal["tail", "statistics", "log_level"] | MaintenanceAction
     address: str
     namespec: str
     argument: str

@@ -738,6 +738,7 @@ RpcAction = Literal[
     "desired",
     "statistics",
     "check_director",
+    "log_level",
     "confirm",
     "renew",
     MaintenanceAction,

@@ -150,7 +150,7 @@ COMMANDS = {
         "get_update", "Show the progress of the last update on a host.", "address"
     ),
     "schange_log_level": Command(
-        "change_log_level", "Set the log level of this host's agent.", "level", "log level set"
+        "change_log_level", "Set the log level of a host's agent.", "level where", "log level set"
     ),
     "shooks": Command("get_hooks", "Show the notification hooks of this host."),
     "stest_hook": Command(

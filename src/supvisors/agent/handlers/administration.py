@@ -12,7 +12,7 @@ from supvisors.agent.handlers.context import (
     Immediate,
 )
 from supvisors.core import ClusterView
-from supvisors.core.inputs import MasterRequest, RecoverQuorum, SetAbsence, SetFence
+from supvisors.core.inputs import MasterRequest, RecoverQuorum, RemoteQuery, SetAbsence, SetFence
 from supvisors.core.messages import Request
 from supvisors.model import AddressState
 
@@ -149,15 +149,16 @@ def recover_quorum(context: CommandContext) -> Immediate:
     )
 
 
-def change_log_level(context: CommandContext, level: str | int) -> bool:
-    """Set the level of this agent's log, until the agent restarts."""
+def change_log_level(context: CommandContext, level: str | int, address: str) -> Deferred:
+    """Set the log level of a host's agent, or else of this agent, until that agent restarts."""
     known = _LOG_LEVELS.get(str(level).lower())
     if known is None:
         names = ", ".join(dict.fromkeys(_LOG_LEVELS.values()))
         text = f"unknown log level '{level}'. Hint: choose one of {names}"
         raise CommandRejectedError("BAD_ARGUMENTS", text)
-    context.set_log_level(known)
-    return True
+    host = address or context.view.local
+    lookup.check_address(context.addresses, host)
+    return Deferred(lambda request: RemoteQuery(request, "log_level", host, "", known))
 
 
 def _done(_view: ClusterView) -> bool:

@@ -126,7 +126,6 @@ class CommandContext:
         cluster: this agent's topology, role and NATS server; empty in a mesh.
         preview_removal: returns, for each given host, whether it can be removed safely.
         console: the member that has relayed the call, or '' for a local caller.
-        set_log_level: sets the level of this agent's log.
         availability: see `Availability.of`.
         why_application: returns the status of each process of an application, by namespec.
     """
@@ -146,7 +145,6 @@ class CommandContext:
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
     backups: BackupFiles | None = None
     console: str = ""
-    set_log_level: Callable[[str], None] = lambda _level: None
     availability: Callable[[str, int], Mapping[int, Durations] | None] = lambda _name, _now_ms: None
     why_application: Callable[[str], Mapping[str, SlotStatus | None]] = lambda _name: {}
 

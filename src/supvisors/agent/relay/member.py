@@ -152,6 +152,8 @@ class MemberCommands:
         return msgspec.structs.replace(summary, address=address, stream=stream, **fields)
 
     def _is_local(self, call: Invocation) -> bool:
+        if call.method == "change_log_level":
+            return all(address in ("", self._address) for address in call.params[1:])
         position = _ADDRESS_POSITIONS.get(call.method)
         if position is None or len(call.params) <= position:
             return call.method in OWN_COMMANDS

@@ -51,7 +51,6 @@ OWN_COMMANDS: Final = frozenset(
         "get_api_version",
         "get_strategies",
         "start_args",
-        "change_log_level",
         "get_statistics_history",
         "get_availability",
         "get_hooks",

@@ -10,7 +10,7 @@ from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
-from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.remote.names import JsonOption, complete_address
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
 
@@ -43,12 +43,22 @@ def loglevel(
             autocompletion=lambda: ["critical", "error", "warn", "info", "debug"],
         ),
     ],
+    address: Annotated[
+        str,
+        typer.Option(
+            "--address",
+            metavar="HOST",
+            show_default=False,
+            help="The host whose agent to change. The default is this host.",
+            autocompletion=complete_address,
+        ),
+    ] = "",
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Change the log level of this host's agent.
+    """Change the log level of a host's agent.
 
     The level applies until the agent restarts. To keep it, set loglevel in [supvisors].
     """
-    result = server.call(conf, "change_log_level", level)
+    result = server.call(conf, "change_log_level", level, address)
     print_result("change_log_level", result, f"the log level is {level.lower()}", as_json)

@@ -195,9 +195,9 @@ class CommandMethods:
         """Return the progress of the last update on a host."""
         return cast(results.UpdateBody, await self._call("get_update", name))
 
-    async def change_log_level(self, level: str) -> None:
-        """Set the log level of the agent that receives the call, until it restarts."""
-        await self._call("change_log_level", level)
+    async def change_log_level(self, level: str, *, address: str = "") -> None:
+        """Set the log level of a host's agent, until that agent restarts."""
+        await self._call("change_log_level", level, address)
 
     async def get_all_applications_info(self) -> list[results.ApplicationBody]:
         """Return the status of all applications."""

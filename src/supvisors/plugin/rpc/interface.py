@@ -361,13 +361,14 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         """
         return self._forward("get_update", (address_name,), required_role="admin")
 
-    def change_log_level(self, level: Any) -> Any:
-        """Set the log level of the agent that receives the call, until it restarts.
+    def change_log_level(self, level: Any, address_name: Any = "") -> Any:
+        """Set the log level of a host's agent, until that agent restarts.
 
         @param string level  `critical`, `error`, `warn`, `info` or `debug`.
+        @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
         """
-        return self._forward("change_log_level", (level,), required_role="admin")
+        return self._forward("change_log_level", (level, address_name), required_role="admin")
 
     def get_all_applications_info(self) -> Any:
         """Return the status of all applications, sorted by name.
