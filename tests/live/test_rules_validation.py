@@ -37,9 +37,10 @@ def rules(elements: str, program: str = "radio") -> str:
 
 
 @contextmanager
-def started(directory: Path, text: str, options: str = "") -> Iterator[Cluster]:
+def started(directory: Path, text: str, options: str = "", count: int = 3) -> Iterator[Cluster]:
     options += f"\n{QUICK}\nrules_file = %(here)s/rules.xml\nstate_dir = %(here)s/state"
-    with cluster(directory, options=options, programs=PROGRAMS) as hosts:
+    names = ("alpha", "beta", "gamma")[:count]
+    with cluster(directory, names=names, options=options, programs=PROGRAMS) as hosts:
         for host in hosts.by_name.values():
             (host.directory / "rules.xml").write_text(text)
         hosts.start()
@@ -98,6 +99,16 @@ def test_host_is_not_added_if_the_quorum_would_no_longer_be_a_majority(tmp_path:
         api = hosts.by_name["alpha"].rpc().supvisors
         with pytest.raises(Fault, match=r"invalid with 4 hosts.*the quorum is 2 of 4"):
             api.add_address("delta", HOST, internal_port(), "")
+
+
+def test_single_host_grows_to_three_with_a_warning_while_it_is_a_pair(tmp_path: Path) -> None:
+    with started(tmp_path, rules(SELF_FENCE), count=1) as hosts:
+        api = hosts.by_name["alpha"].rpc().supvisors
+        api.add_address("beta", HOST, internal_port(), "")
+        assert "the quorum is 1 of 2" in warnings(hosts, "alpha")
+        api.add_address("gamma", HOST, internal_port(), "")
+        assert "self_fence" not in warnings(hosts, "alpha")
+        wait_for(lambda: run(hosts, "alpha", "check").returncode == 0, hosts.logs)
 
 
 def test_status_warns_about_active_rules_that_cannot_work(tmp_path: Path) -> None:
