@@ -32,6 +32,9 @@ class PrintEvents(SupvisorsEventInterface):
     def on_health_status(self, data: dict[str, Any]) -> None:
         self.print_event("health", data)
 
+    def on_alarm_status(self, data: dict[str, Any]) -> None:
+        self.print_event("alarm", data)
+
     def on_process_event(self, data: dict[str, Any]) -> None:
         self.print_event("event", data)
 

@@ -56,6 +56,14 @@ class HealthLevel(StrEnum):
     DOWN = "Down"
 
 
+class AlarmState(IntEnum):
+    """The `HealthLevel` of an application in an `alarm` message. Progressing is not published."""
+
+    HEALTHY = 0
+    DEGRADED = 1
+    DOWN = 2
+
+
 class ProcessState(IntEnum):
     """State of one process: Supervisor's own names and codes."""
 
@@ -654,6 +662,18 @@ class HealthStatus:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class AlarmStatus:
+    """Body of an `alarm` message: an application has failed or recovered. HEALTHY is not stored."""
+
+    application_name: str
+    state: AlarmState
+
+    def cleared(self) -> AlarmStatus:
+        """Return the status HEALTHY for the same application."""
+        return AlarmStatus(self.application_name, AlarmState.HEALTHY)
+
+
 #: Any message of the event interface.
 Body = (
     SupvisorsStatus
@@ -662,4 +682,5 @@ Body = (
     | ProcessStatus
     | ProcessEvent
     | HealthStatus
+    | AlarmStatus
 )

@@ -103,7 +103,7 @@ ALLOWED = {
     "keys": _allow("shared system", "zmq"),
     "storage": _allow(
         "api config core.inputs core.messages core.outputs core.plausibility core.records keys "
-        "runs shared system",
+        "model runs shared system",
         "msgspec",
     ),
     "bus": _allow(

@@ -16,6 +16,7 @@ UTILS = {
     "PROCESS_STATUS_HEADER": "process",
     "PROCESS_EVENT_HEADER": "event",
     "HEALTH_STATUS_HEADER": "health",
+    "ALARM_STATUS_HEADER": "alarm",
 }
 
 #: What the Python snippet of the specification uses after `import *`.

@@ -68,7 +68,7 @@ def publish_all(publisher: Publisher) -> None:
 
 
 def test_json_output_has_one_object_per_line(publisher: Publisher) -> None:
-    with listening(publisher, "--json", "--count", "6") as process:
+    with listening(publisher, "--json", "--count", "7") as process:
         publish_all(publisher)
         lines, stderr = wait_for_exit(process)
     assert [json.loads(line) for line in lines] == [
@@ -107,13 +107,14 @@ def test_text_output_escapes_characters_that_the_locale_cannot_encode(
 
 
 def test_text_output_has_one_readable_line_per_event(publisher: Publisher) -> None:
-    with listening(publisher, "--count", "6") as process:
+    with listening(publisher, "--count", "7") as process:
         publish_all(publisher)
         lines, _ = wait_for_exit(process)
     assert [line.split()[1] for line in lines] == list(HEADERS)
-    assert [line.partition(" ")[2] for line in lines[-2:]] == [
+    assert [line.partition(" ")[2] for line in lines[-3:]] == [
         " event        web:nginx                 RUNNING   on alpha, pid 42",
         " health       web:nginx                 LATE      on alpha: connection refused",
+        " alarm        web                       DOWN",
     ]
     assert not any("\x1b" in line for line in lines)
 

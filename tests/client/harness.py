@@ -15,6 +15,8 @@ from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.model import (
     AddressState,
     AddressStatus,
+    AlarmState,
+    AlarmStatus,
     ApplicationState,
     ApplicationStatus,
     Body,
@@ -41,6 +43,7 @@ BODIES: Final[dict[str, Body]] = {
     "process": ProcessStatus("web", "nginx", ProcessState.RUNNING, addresses=("alpha", "bêta")),
     "event": ProcessEvent("web", "nginx", ProcessState.RUNNING, True, 1_700_000_000, 42, "alpha"),
     "health": HealthStatus("web", "nginx", "alpha", HealthState.LATE, "connection refused"),
+    "alarm": AlarmStatus("web", AlarmState.DOWN),
 }
 
 
@@ -130,6 +133,9 @@ class Recorder(SupvisorsEventInterface):
 
     def on_health_status(self, data: dict[str, Any]) -> None:
         self._record("health", data)
+
+    def on_alarm_status(self, data: dict[str, Any]) -> None:
+        self._record("alarm", data)
 
     def _record(self, header: str, data: dict[str, Any]) -> None:
         self.threads.add(threading.current_thread())

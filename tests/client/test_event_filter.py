@@ -18,7 +18,15 @@ NOTIFICATIONS: dict[str, Notification] = {
     "removed application": Vanished("web", ""),
 }
 ALL = set(NOTIFICATIONS)
-OF_WEB = {"application", "process", "event", "health", "removed process", "removed application"}
+OF_WEB = {
+    "application",
+    "process",
+    "event",
+    "health",
+    "alarm",
+    "removed process",
+    "removed application",
+}
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ HEADERS = {
     "process_status": b"process",
     "process_event": b"event",
     "health_status": b"health",
+    "alarm_status": b"alarm",
 }
 
 each_kind = pytest.mark.parametrize("kind", HEADERS)

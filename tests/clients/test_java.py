@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from supvisors import __version__
-from tests.client.harness import Publisher
+from tests.client.harness import BODIES, Publisher
 from tests.client.program import running
 from tests.clients.builds import build_lock, run
 from tests.clients.lines import Program, differences, expected, play, vectors
@@ -137,7 +137,8 @@ def test_sample_from_the_specification_prints_events(
     path = compiled(blocks()[0], publisher.port, tmp_path, class_path)
     with running("java", "-cp", path, "Block") as program:
         assert publisher.next_subscription() == b"\x01"
-        for case in VALID[:20]:
+        publisher.publish(BODIES["alarm"])  # the sample has no method for it, and ignores it
+        for case in [each for each in VALID if each.frames[0] != b"alarm"][:20]:
             publisher.send(*case.frames)
             line = program.next_line()
             assert case.decoded

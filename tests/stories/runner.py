@@ -16,6 +16,7 @@ from supvisors.core.inputs import AgentLeaving, Input, Started, Wake
 from supvisors.core.outputs import LogEntry, Output, Publish
 from supvisors.model import (
     AddressStatus,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     ExitFacts,
@@ -226,3 +227,5 @@ def format_body(body: Body) -> str:
             return f"{line} from {body.address}"
         case HealthStatus():
             return f"health {body.namespec} {body.state.name} on {body.address}"
+        case AlarmStatus():
+            return f"alarm {body.application_name} {body.state.name}"

@@ -31,7 +31,7 @@ def test_server_sent_events_have_the_documented_format(host: Host) -> None:
     )
     assert form is not None
     snapshot = json.loads(form[1])
-    lists = ["address", "application", "process", "health"]
+    lists = ["address", "application", "process", "health", "alarm"]
     assert list(snapshot) == ["t", "supvisors", *lists, "board"]
     (radio,) = host.supervisord.rpc().supvisors.get_process_info("radio")
     assert radio in [each["body"] for each in snapshot["process"]]

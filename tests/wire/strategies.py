@@ -11,6 +11,8 @@ from supvisors.model import (
     PID_STATES,
     AddressState,
     AddressStatus,
+    AlarmState,
+    AlarmStatus,
     ApplicationState,
     ApplicationStatus,
     Body,
@@ -69,6 +71,7 @@ def bodies() -> st.SearchStrategy[Body]:
         ),
         _statuses(),
         _events(),
+        st.builds(AlarmStatus, st.text(), st.sampled_from(AlarmState)),
         st.builds(
             HealthStatus, st.text(), st.text(), st.text(), st.sampled_from(HealthState), st.text()
         ),

@@ -35,8 +35,9 @@ def test_message_table_lists_every_body_type_and_every_header_once() -> None:
 
 def test_no_header_is_a_prefix_of_another_header() -> None:
     """ZeroMQ filters by prefix, so no header may begin with another; 0x01 is reserved."""
-    for header in wire.HEADERS:
-        assert [other for other in wire.HEADERS if other.startswith(header)] == [header]
+    names = [*wire.HEADERS, "removed", "beat", "snap", "replay"]
+    for header in names:
+        assert [other for other in names if other.startswith(header)] == [header]
         assert not header.startswith("\x01")
 
 

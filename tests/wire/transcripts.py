@@ -86,6 +86,7 @@ def mirror(cluster: Cluster) -> Json:
             for name in sorted(cluster.processes)
         ],
         **({"health": health} if health else {}),
+        **({"alarm": listed(cluster.alarms)} if cluster.alarms else {}),
     }
 
 

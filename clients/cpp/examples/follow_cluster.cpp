@@ -67,6 +67,7 @@ void print(const Cluster& cluster) {
     for (const auto& process : cluster.health()) {
         print_all(process.second);
     }
+    print_all(cluster.alarms());
 }
 
 void follow(int port, const std::string& cursor_path) {

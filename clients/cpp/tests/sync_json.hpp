@@ -212,6 +212,9 @@ inline json of_mirror(const Cluster& cluster) {
             mirror["health"].push_back(of_body(host.second));
         }
     }
+    if (!cluster.alarms().empty()) {
+        mirror["alarm"] = listed(cluster.alarms());
+    }
     return mirror;
 }
 

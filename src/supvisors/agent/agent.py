@@ -19,6 +19,7 @@ import zmq
 
 from supvisors import __version__
 from supvisors.agent import handlers
+from supvisors.agent.alarms import Alarms
 from supvisors.agent.backup_file import BackupFile
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.control_socket import ControlSocket, command_log_fields
@@ -75,7 +76,9 @@ from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.publisher.service import EventService
 from supvisors.runs import Instructions
+from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.directory_lock import StateDirLock
+from supvisors.storage.record_file import ALARMS
 from supvisors.storage.roster_file import with_directors, with_roster
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableWriter
@@ -206,6 +209,8 @@ class Agent:
             log,
             stored_rules=rules.stored_text,
         )
+        self._alarm_saver = BackgroundSaver(settings.state_dir, ALARMS, log)
+        self._alarms = Alarms(events, self._alarm_saver)
         self._router = self._make_router(event_store)
         self._machine = OwnMachine(peers.liveness.secret, settings)
         self._table_writer: TableWriter | None = None
@@ -222,6 +227,7 @@ class Agent:
             settings=self._config.settings,
             core=self._core,
             events=self._events,
+            alarms=self._alarms,
             peers=self._peers,
             store=event_store,
             control_socket=self._control_socket,
@@ -271,6 +277,8 @@ class Agent:
         if nats_link is not None:
             self.handle(nats_link)
         self._tick()
+        if not self._runs_as_member:  # a member receives the alarms of its director
+            self._alarms.watch(self._core.brief_view)
         self._link.start(self._name(), self._on_tap_input)
         if control_socket_path is not None:
             await self._control_socket.open(control_socket_path)
@@ -292,6 +300,7 @@ class Agent:
         self._router.close()
         await self._peers.close()
         self._records.close()
+        self._alarm_saver.close()
         self._events.close()
         self._zmq_context.term()
         self._control_socket.close()
@@ -480,6 +489,7 @@ class Agent:
             *found,
             *(self._table_writer.warnings() if self._table_writer is not None else ()),
             *self._rules.file_warnings(),
+            *self._alarm_saver.warnings(),
             *self._guard.warnings(),
             *self._role_warnings(),
             *self._log.warnings(),

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from supvisors.model import (
     AddressStatus,
+    AlarmStatus,
     ApplicationStatus,
     HealthStatus,
     ProcessEvent,
@@ -97,7 +98,7 @@ def _about(notification: Status | Event | Vanished) -> _About:
     match notification.body:
         case AddressStatus(name):
             return _About(addresses=(name,))
-        case ApplicationStatus(application):
+        case ApplicationStatus(application) | AlarmStatus(application):
             return _About(application)
         case ProcessStatus(application, process, addresses=addresses):
             return _About(application, process, addresses)

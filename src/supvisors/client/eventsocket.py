@@ -21,6 +21,7 @@ import zmq
 
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
+    ALARM_STATUS_HEADER,
     APPLICATION_STATUS_HEADER,
     HEALTH_STATUS_HEADER,
     PROCESS_EVENT_HEADER,
@@ -205,6 +206,9 @@ class Subscriptions:
     def subscribe_health_status(self) -> None:
         self.subscribe(HEALTH_STATUS_HEADER)
 
+    def subscribe_alarm_status(self) -> None:
+        self.subscribe(ALARM_STATUS_HEADER)
+
     def unsubscribe_all(self) -> None:
         self.unsubscribe("")
 
@@ -225,6 +229,9 @@ class Subscriptions:
 
     def unsubscribe_health_status(self) -> None:
         self.unsubscribe(HEALTH_STATUS_HEADER)
+
+    def unsubscribe_alarm_status(self) -> None:
+        self.unsubscribe(ALARM_STATUS_HEADER)
 
 
 class EventSubscriber(Subscriptions):

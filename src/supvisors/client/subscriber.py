@@ -28,6 +28,7 @@ from supvisors.client.sync_session import SyncSession
 from supvisors.shared.plain_text import json_text
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
+    ALARM_STATUS_HEADER,
     APPLICATION_STATUS_HEADER,
     HEALTH_STATUS_HEADER,
     PROCESS_EVENT_HEADER,
@@ -48,6 +49,7 @@ CALLBACKS: Final = {
     PROCESS_STATUS_HEADER: "on_process_status",
     PROCESS_EVENT_HEADER: "on_process_event",
     HEALTH_STATUS_HEADER: "on_health_status",
+    ALARM_STATUS_HEADER: "on_alarm_status",
 }
 
 #: An attribute that marks the log records of messages that are also printed.
@@ -295,6 +297,10 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     def on_health_status(self, data: dict[str, Any]) -> None:
         """Print and log a change in the health of a process on one host."""
         self._print_and_log(HEALTH_STATUS_HEADER, data)
+
+    def on_alarm_status(self, data: dict[str, Any]) -> None:
+        """Print and log that an application has failed or recovered."""
+        self._print_and_log(ALARM_STATUS_HEADER, data)
 
     def on_snapshot(self, cluster: Cluster) -> None:
         """Print and log the size of the cluster. A synchronised client calls this once, first."""

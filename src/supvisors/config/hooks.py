@@ -17,6 +17,7 @@ from supvisors.config.reading import SectionReader
 from supvisors.config.table import BOOLEAN, Option, OptionKind, integer_kind, path_kind, read_names
 from supvisors.model import (
     AddressState,
+    AlarmState,
     ApplicationState,
     HealthState,
     ProcessState,
@@ -31,6 +32,7 @@ HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "address": (AddressState.RUNNING.name, AddressState.SILENT.name, AddressState.ISOLATED.name),
     "supvisors": tuple(SupvisorsState.__members__),
     "health": tuple(HealthState.__members__),
+    "alarm": tuple(AlarmState.__members__),
     "warnings": ("RAISED", "CLEARED"),
 }
 #: The variables of a template; a command gets them as `SUPVISORS_…`.
@@ -38,7 +40,7 @@ HOOK_VARIABLES: Final = tuple("id hook on text state application process address
 #: For each filter, the values of `on` to which it applies.
 _SUBJECTS: Final = {
     "expected": {"event", "process"},
-    "application": {"event", "process", "application", "health"},
+    "application": {"event", "process", "application", "health", "alarm"},
     "process": {"event", "process", "health"},
     "address": {"event", "process", "address", "health"},
 }

@@ -16,6 +16,8 @@ from supvisors.core.findings import Action, Finding, ProblemCause
 from supvisors.core.view import ClusterView
 from supvisors.model import (
     AddressState,
+    AlarmState,
+    AlarmStatus,
     ApplicationState,
     HealthLevel,
     HealthState,
@@ -34,6 +36,8 @@ _RANK: Final = {level: rank for rank, level in enumerate(HealthLevel)}
 _ORDER: Final = {cause: rank for rank, cause in enumerate(ProblemCause)}
 _CHANGING: Final = (ApplicationState.STARTING, ApplicationState.STOPPING)
 _SETTLED: Final = (SupvisorsState.OPERATION, SupvisorsState.CONCILIATION)
+_JOINING: Final = (AddressState.UNKNOWN, AddressState.CHECKING)
+_FAILED: Final = (HealthLevel.DEGRADED, HealthLevel.DOWN)
 #: The commands that are accepted without a master or a quorum.
 _WITHOUT_MASTER: Final = frozenset({"absent", "unfence", "recover_quorum"})
 #: The words that start a reason and are not the name of a host or process.
@@ -138,6 +142,42 @@ def _estimated(view: ClusterView) -> Iterator[Finding]:
         if has_failed or each.state is ProcessState.UNKNOWN or set(each.addresses) - reporting:
             subject = f"process:{each.application_name}:{each.process_name}"
             yield Finding("", subject=subject, impact=HealthLevel.DEGRADED, is_down=has_failed)
+
+
+class AlarmWatch:
+    """Derives the alarms from successive health statuses of the applications.
+
+    A failure or a recovery must appear in two consecutive views. A single view can be misleading,
+    because a host may receive the effect of an operator's command before the command itself.
+    """
+
+    def __init__(self) -> None:
+        #: The statuses in the last view that was assessed, or None before the first one.
+        self._before: Mapping[str, HealthLevel] | None = None
+
+    def assess(
+        self, view: ClusterView, raised: Iterable[AlarmStatus]
+    ) -> tuple[AlarmStatus, ...] | None:
+        """Return the alarms that replace `raised`, or None if the view is no basis for them.
+
+        That is so while the agent starts, during an election, and while the cluster shuts down.
+        """
+        before = self._before
+        if before is None:
+            if view.is_current and not any(each.state in _JOINING for each in view.addresses):
+                self._before = assess_health(view).applications
+            return None
+        if view.supvisors.state in ENDING or (view.has_quorum and not view.is_current):
+            self._before = {}
+            return None
+        self._before = assess_health(view).applications
+        alarms = {each.application_name: each for each in raised}
+        for name, level in self._before.items():
+            if level in _FAILED and before.get(name) in _FAILED and name not in OWN_GROUPS:
+                alarms[name] = AlarmStatus(name, AlarmState[level.name])
+            elif level is HealthLevel.HEALTHY and before.get(name) is level:
+                alarms.pop(name, None)
+        return tuple(alarms[name] for name in self._before if name in alarms)
 
 
 # --- problems ------------------------------------------------------------------------------

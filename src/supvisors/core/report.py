@@ -350,6 +350,7 @@ class SelfReport:
             health=self._processes.health(),
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             findings=findings,
+            is_current=views.is_current,
         )
 
     def lease(self) -> LeaseState | None:

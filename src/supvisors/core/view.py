@@ -145,6 +145,7 @@ class ClusterView:
         findings: the structured form of the warnings about hosts and processes, and related facts.
         heartbeats_ms: the remote and the local time of each host's last heartbeat, in POSIX ms.
             Those in `addresses` are as old as the last publication.
+        is_current: this agent has a master and that master's table.
     """
 
     supvisors: SupvisorsStatus
@@ -177,6 +178,7 @@ class ClusterView:
     health: tuple[HealthStatus, ...] = ()
     findings: tuple[Finding, ...] = ()
     heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    is_current: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -207,6 +207,11 @@ class Publisher:
         if gone:
             self._publish_removal(body, t_ms)
 
+    def restore(self, status: Body) -> None:
+        """Add a status that the previous agent has published to snapshots, without sending it."""
+        header, data = wire.encode(status)
+        self._snapshots.update(header.decode(), status, data, None, gone=False)
+
     def remove(self, last: Body) -> None:
         """Publish the removal of the host, application or process whose latest status is `last`.
 

@@ -75,6 +75,7 @@ class EventService:
         self.history = SystemHistory(self._journal)
         self.availability = Availability(self._journal)
         self._publisher = Publisher(ports, self._journal)
+        self.restore = self._publisher.restore
         self._relay: RelaySource | None = None
         self._has_lost_address = False
         self._is_drain_scheduled = False

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 
 from supvisors.model import (
     AddressStatus,
+    AlarmState,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     HealthState,
@@ -39,7 +41,7 @@ class SnapshotCache:
     def update(
         self, header: str, body: Body, data: bytes, facts: ProcessFacts | None, *, gone: bool
     ) -> None:
-        """Record a published status. Process events are ignored, and the health NONE is removed.
+        """Record a published status. Process events are ignored; NONE and HEALTHY remove an item.
 
         Args:
             data: the encoded body.
@@ -50,7 +52,7 @@ class SnapshotCache:
         if items is None:
             return
         self._version += 1
-        if gone or body.state is HealthState.NONE:
+        if gone or body.state is HealthState.NONE or body.state is AlarmState.HEALTHY:
             items.pop(_key(body), None)
         else:
             items[_key(body)] = (data, facts) if isinstance(body, ProcessStatus) else data
@@ -79,7 +81,7 @@ def _key(body: Body) -> Key:
     match body:
         case AddressStatus(address_name):
             return (address_name,)
-        case ApplicationStatus(application_name):
+        case ApplicationStatus(application_name) | AlarmStatus(application_name):
             return (application_name,)
         case ProcessStatus(application_name, process_name):
             return (application_name, process_name)

@@ -15,6 +15,7 @@ import msgspec
 
 from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, LastKnown, RosterEntry
 from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
+from supvisors.model import AlarmStatus
 from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
@@ -51,6 +52,7 @@ Record = TypeVar(
     LastKnown,
     DirectorRecord,
     RulesRecord,
+    AlarmStatus,
 )
 
 #: The version of the file format. Changes to the format may only add fields.
@@ -161,6 +163,12 @@ LAST_KNOWN: Final = RecordKind(
     LastKnown,
     "programs on other hosts are shown as UNKNOWN while this host cannot reach any director",
     "Restore the connection to a director",
+)
+ALARMS: Final = RecordKind(
+    "alarms",
+    AlarmStatus,
+    "event clients may miss the recovery of an application",
+    "Compare their alarms with 'supvisors status'",
 )
 
 

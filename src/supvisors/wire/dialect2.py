@@ -88,7 +88,7 @@ class Positions(msgspec.Struct, frozen=True):
 
     Attributes:
         seqs: the last sequence number of each header and of `removed`; 0 before the first message.
-            `health` is left out instead of being 0.
+            `health` and `alarm` are left out instead of being 0.
         journal: None if the publisher has no journal.
         sources: the last event of each address. A heartbeat lists only recently active addresses.
     """

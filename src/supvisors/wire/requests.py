@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.utils import HEALTH_STATUS_HEADER
+from supvisors.utils import ALARM_STATUS_HEADER, HEALTH_STATUS_HEADER
 from supvisors.wire.schema import HEADERS
 
 #: The first byte of every topic of dialect 2. No header of dialect 1 starts with it.
@@ -22,9 +22,11 @@ HEARTBEAT_TOPIC: Final = MARK + b"beat"
 #: Each name in `SEQUENCED` has its own sequence numbers within a stream.
 REMOVED_NAME: Final = "removed"
 SEQUENCED: Final = (*HEADERS, REMOVED_NAME)
-#: The names that every publisher position lists. `health` appears only after its first message, so
-#: that a cluster without checks never mentions it.
-ALWAYS_SEQUENCED: Final = tuple(name for name in SEQUENCED if name != HEALTH_STATUS_HEADER)
+#: The names that every publisher position lists. `health` and `alarm` appear only after their first
+#: message, so that a cluster without checks and failures never mentions them.
+ALWAYS_SEQUENCED: Final = tuple(
+    name for name in SEQUENCED if name not in (HEALTH_STATUS_HEADER, ALARM_STATUS_HEADER)
+)
 
 #: A longer subscription is not a valid request.
 TOPIC_BYTES_MAX: Final = 200

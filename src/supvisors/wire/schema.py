@@ -15,6 +15,8 @@ from supvisors.model import (
     PID_STATES,
     AddressState,
     AddressStatus,
+    AlarmState,
+    AlarmStatus,
     ApplicationState,
     ApplicationStatus,
     Body,
@@ -28,6 +30,7 @@ from supvisors.model import (
 )
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
+    ALARM_STATUS_HEADER,
     APPLICATION_STATUS_HEADER,
     HEALTH_STATUS_HEADER,
     PROCESS_EVENT_HEADER,
@@ -254,6 +257,24 @@ class HealthForm(Form, frozen=True):
         return _check_state_name(self.statecode, self.statename)
 
 
+class AlarmForm(Form, frozen=True):
+    """The JSON body of an `alarm` message."""
+
+    application_name: str
+    statecode: AlarmState
+    statename: str
+
+    @classmethod
+    def of(cls, body: AlarmStatus) -> Self:
+        return cls(body.application_name, body.state, body.state.name)
+
+    def body(self) -> AlarmStatus:
+        return AlarmStatus(self.application_name, self.statecode)
+
+    def contradiction(self) -> str:
+        return _check_state_name(self.statecode, self.statename)
+
+
 @dataclass(frozen=True, slots=True)
 class SchemaRow:
     """Links one message type (header), such as `process`, to its model class and JSON layout."""
@@ -276,5 +297,6 @@ TABLE: Final = (
     SchemaRow(PROCESS_STATUS_HEADER, ProcessStatus, ProcessForm),
     SchemaRow(PROCESS_EVENT_HEADER, ProcessEvent, EventForm),
     SchemaRow(HEALTH_STATUS_HEADER, HealthStatus, HealthForm),
+    SchemaRow(ALARM_STATUS_HEADER, AlarmStatus, AlarmForm),
 )
 HEADERS: Final = tuple(row.header for row in TABLE)

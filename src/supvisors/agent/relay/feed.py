@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from supvisors.agent.relay.messages import Batch, Follow, encode_item
+from supvisors.agent.relay.messages import Batch, Follow, Raised, encode_item
 from supvisors.agent.relay.mirror import PublishedState
 from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import ResponseCallback
@@ -45,7 +45,7 @@ class _Follower:
         count: the number of batches that were sent.
         last: the last batch, in case it has to be sent again.
         waiting: the callback for the response, while a request is pending.
-        summary: the last cluster summary that was sent.
+        summary, alarms: the last cluster summary and the last alarms that were sent.
         is_partial: the statuses that were sent lack the reports of some hosts.
     """
 
@@ -59,6 +59,7 @@ class _Follower:
     requested_s: float = 0.0
     wants_summary: bool = False
     summary: ClusterSummary | None = None
+    alarms: Raised = None
     is_partial: bool = False
 
 
@@ -70,6 +71,7 @@ class ClusterFeed:
         summary: returns the cluster summary.
         incarnations: the positions of the events that previous agents have published.
         is_partial: returns whether this agent lacks the reports of some hosts.
+        alarms: returns the current alarms.
     """
 
     def __init__(
@@ -78,8 +80,10 @@ class ClusterFeed:
         summary: Callable[[], ClusterSummary],
         incarnations: Incarnations,
         is_partial: Callable[[], bool],
+        alarms: Callable[[], Raised] = lambda: None,
     ) -> None:
         self._is_partial = is_partial
+        self._alarms = alarms
         self._journal = journal
         self._summary = summary
         self._loop = asyncio.get_running_loop()
@@ -171,6 +175,7 @@ class ClusterFeed:
         if not snapshot and not backlog and not self._is_partial():
             follower.is_partial = False
         summary = self._summary() if follower.wants_summary else None
+        alarms = self._alarms()
         batch = Batch(
             msgspec.Raw(b"[%b]" % b",".join(items)),
             follower.incarnations,
@@ -178,10 +183,12 @@ class ClusterFeed:
             None if backlog else self._journal(),
             summary if summary is not follower.summary else None,
             follower.is_partial,
+            alarms if alarms is not follower.alarms else None,
         )
         follower.incarnations = None
         follower.waiting = None
         follower.summary = summary
+        follower.alarms = alarms
         follower.count += 1
         follower.last = as_json(batch)
         respond(follower.last)

@@ -24,6 +24,7 @@ from supvisors.agent.relay.messages import (
     FeedItem,
     Follow,
     Message,
+    Raised,
     RecallEvents,
     RelayCall,
     RelayedPage,
@@ -77,6 +78,7 @@ class FeedFollower:
         has_clients: returns whether any client is connected to the event port.
         wants_summary: returns whether an HTTP server is connected.
         on_change: called after each batch.
+        on_alarms: receives the director's alarms.
 
     Attributes:
         source: the director that is followed, `OWN` for this host, or None.
@@ -99,6 +101,7 @@ class FeedFollower:
         has_clients: Callable[[], bool],
         wants_summary: Callable[[], bool],
         on_change: Callable[[], None],
+        on_alarms: Callable[[Raised], None] = lambda _raised: None,
         log: Log,
     ) -> None:
         self._address = address
@@ -110,6 +113,7 @@ class FeedFollower:
         self._has_clients = has_clients
         self._wants_summary = wants_summary
         self._on_change = on_change
+        self._on_alarms = on_alarms
         self._log = log
         # A hash of the member's name spreads the members over the directors.
         first = zlib.crc32(address.encode()) % len(director_names)
@@ -264,6 +268,7 @@ class FeedFollower:
                 at_ms = self._checkpoints.last_ms if source is OWN else wall_clock_ms()
                 self._checkpoints.add(*batch.journal, at_ms)
             self.summary = None if source is OWN else batch.summary or self.summary
+            self._on_alarms(batch.alarms)
             self._on_change()
 
     def _publish_item(self, item: FeedItem) -> None:

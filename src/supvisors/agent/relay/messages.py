@@ -14,6 +14,7 @@ from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.model import (
     AddressStatus,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     HealthStatus,
@@ -27,6 +28,8 @@ from supvisors.wire.requests import NUMBER_MAX
 Number = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
 Name = Annotated[str, msgspec.Meta(max_length=1000)]
 Source = tuple[str, str, int]
+#: The alarms of all failed applications, or None if they are not known.
+Raised = tuple[AlarmStatus, ...] | None
 Message = TypeVar("Message")
 
 
@@ -127,6 +130,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
             have been sent.
         summary: the cluster summary, if it was requested and has changed.
         is_partial: the statuses lack the reports of some hosts; see `agent/relay/last_known.py`.
+        alarms: set if they have changed.
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")
@@ -137,6 +141,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     journal: tuple[str, int] | None = None
     summary: ClusterSummary | None = msgspec.field(default=None, name="board")
     is_partial: bool = False
+    alarms: Raised = None
 
 
 class RelayedPage(msgspec.Struct, frozen=True):

@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from supvisors.agent.alarms import Alarms
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
 from supvisors.agent.peers import PeerBus
@@ -58,6 +59,7 @@ class RelayRouter(Router):
         settings: Settings,
         core: Core,
         events: EventService,
+        alarms: Alarms,
         peers: PeerBus,
         store: EventStore | None,
         control_socket: ControlSocket,
@@ -82,6 +84,7 @@ class RelayRouter(Router):
             is_partial=lambda: core.is_partial,
             standing=core.standing,
             is_member=settings.is_member,
+            alarms=lambda: alarms.raised if alarms.is_current else None,
         )
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
@@ -95,7 +98,7 @@ class RelayRouter(Router):
         self._has_saved_known = bool(saved)
         self._mirror = ClusterMirror(self._address, lambda: core.rules, saved[0] if saved else None)
         if settings.is_member:
-            self._follower = self._make_follower(control_socket, log)
+            self._follower = self._make_follower(control_socket, alarms, log)
             events.relay_from(self._follower)
             self._member = self._make_member_commands(self._follower)
         if store is not None:
@@ -111,7 +114,9 @@ class RelayRouter(Router):
             )
             self._outbox.set_paused(True)
 
-    def _make_follower(self, control_socket: ControlSocket, log: Log) -> FeedFollower:
+    def _make_follower(
+        self, control_socket: ControlSocket, alarms: Alarms, log: Log
+    ) -> FeedFollower:
         def on_change() -> None:
             self._events.serve_waiting()
             control_socket.changed()
@@ -128,6 +133,7 @@ class RelayRouter(Router):
             has_clients=self._events.has_clients,
             wants_summary=control_socket.has_client,
             on_change=on_change,
+            on_alarms=alarms.update,
             log=log,
         )
 

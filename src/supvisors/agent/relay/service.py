@@ -23,6 +23,7 @@ from supvisors.agent.relay.feed import KEEP_ALIVE_S, ClusterFeed
 from supvisors.agent.relay.messages import (
     AwaitCommand,
     Follow,
+    Raised,
     RecallEvents,
     RelayCall,
     RelayedPage,
@@ -127,6 +128,7 @@ class RelayService:
         standing: returns whether a member is admitted, unconfirmed, fenced or removed.
         is_member: this host is a member, which serves only itself. Its journal has the positions of
             other hosts, but not their events.
+        alarms: returns the current alarms.
     """
 
     def __init__(
@@ -142,6 +144,7 @@ class RelayService:
         is_partial: Callable[[], bool],
         standing: Callable[[str], Standing],
         is_member: bool = False,
+        alarms: Callable[[], Raised] = lambda: None,
     ) -> None:
         self._address = address
         self._consoles = consoles
@@ -157,6 +160,7 @@ class RelayService:
             self._cached_summary,
             {host: runs for host, runs in journaled if host == address or not is_member},
             is_partial,
+            alarms,
         )
         self._feeds = Throttle(FEED_SHARE)
         self._queries = Throttle()

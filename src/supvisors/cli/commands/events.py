@@ -106,9 +106,9 @@ def events(
 
     When a process changes state, up to three kinds of event are published: 'event' for the change
     on one host, 'process' for its combined state on all hosts, and 'application' for its
-    application. 'address' reports the state of a host, 'supvisors' the state of the cluster, and
-    'health' the result of a process's health checks on one host. Lost process events are reported
-    on standard error.
+    application. 'address' reports the state of a host, 'supvisors' the state of the cluster,
+    'health' the result of a process's health checks on one host, and 'alarm' the failure or
+    recovery of an application. Lost process events are reported on standard error.
 
     \b
       supvisors events                       all events, until Ctrl-C

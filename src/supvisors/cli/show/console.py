@@ -16,9 +16,9 @@ BAD: Final = "bold red"
 QUIET: Final = "dim"
 #: The style of each state, by name. Transitional states are not listed and use `BUSY`.
 STYLES: Final = {
-    **dict.fromkeys(("RUNNING", "OPERATION", "READY", "Healthy"), GOOD),
+    **dict.fromkeys(("RUNNING", "OPERATION", "READY", "Healthy", "HEALTHY"), GOOD),
     **dict.fromkeys(("FATAL", "BACKOFF", "SILENT", "ISOLATED", "CONCILIATION"), BAD),
-    **dict.fromkeys(("LATE", "UNHEALTHY", "Down"), BAD),
+    **dict.fromkeys(("LATE", "UNHEALTHY", "Down", "DOWN"), BAD),
     **dict.fromkeys(("STOPPED", "EXITED", "UNKNOWN", "SHUTDOWN", "NONE"), QUIET),
 }
 

@@ -12,6 +12,7 @@ from rich.text import Text
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.model import (
     AddressStatus,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     HealthStatus,
@@ -63,7 +64,7 @@ def _subject(body: Body) -> str:
             return ""
         case AddressStatus():
             return body.address_name
-        case ApplicationStatus():
+        case ApplicationStatus() | AlarmStatus():
             return body.application_name
         case ProcessStatus():
             return namespec(body.application_name, body.process_name)
@@ -75,7 +76,7 @@ def _subject(body: Body) -> str:
 
 def _details(body: Body) -> str:
     match body:
-        case SupvisorsStatus():
+        case SupvisorsStatus() | AlarmStatus():
             return ""
         case AddressStatus():
             return f"loading {body.loading} %"

@@ -34,6 +34,7 @@ from supvisors.web.feed.messages import (
 from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import StreamFilter, now_ms
 from supvisors.web.problems import HttpError
+from supvisors.wire import HEADERS
 from supvisors.wire.sync.outputs import Event, Joined, Notification, Status
 from supvisors.wire.sync.synchroniser import Synchroniser
 
@@ -149,13 +150,7 @@ class Feed:
             self._replays[owner].release()
 
     def _statuses(self, stream_filter: StreamFilter) -> bytes:
-        found: dict[str, list[object]] = {
-            "supvisors": [],
-            "address": [],
-            "application": [],
-            "process": [],
-            "health": [],
-        }
+        found: dict[str, list[object]] = {name: [] for name in HEADERS if name != "event"}
         for body, facts in self.cluster.statuses():
             subject = subject_of(body)
             if stream_filter.matches(subject):

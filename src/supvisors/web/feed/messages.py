@@ -13,6 +13,7 @@ import msgspec
 from supvisors.api.control_socket import as_json
 from supvisors.model import (
     AddressStatus,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     HealthStatus,
@@ -98,7 +99,7 @@ def subject_of(body: Body) -> Subject:
             return Subject(header, state, group, namespec(group, name), (address,))
         case ProcessStatus(group, name, addresses=addresses):
             return Subject(header, state, group, namespec(group, name), addresses)
-        case ApplicationStatus(name):
+        case ApplicationStatus(name) | AlarmStatus(name):
             return Subject(header, state, name)
         case AddressStatus(name):
             return Subject(header, state, addresses=(name,))

@@ -14,6 +14,7 @@ from typing import Final
 
 from supvisors.model import (
     AddressState,
+    AlarmState,
     ApplicationState,
     HealthState,
     ProcessState,
@@ -38,7 +39,14 @@ START_KEYS: Final = {
     ),
     "after": "Resume after the message with this id.",
 }
-_KINDS: Final = (ProcessState, ApplicationState, AddressState, SupvisorsState, HealthState)
+_KINDS: Final = (
+    ProcessState,
+    ApplicationState,
+    AddressState,
+    SupvisorsState,
+    HealthState,
+    AlarmState,
+)
 STATES: Final = sorted({name for kind in _KINDS for name in kind.__members__})
 _UNITS_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 

@@ -18,6 +18,8 @@ from supvisors.config.hooks import HOOK_STATES
 from supvisors.model import (
     AddressState,
     AddressStatus,
+    AlarmState,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     HealthStatus,
@@ -100,6 +102,8 @@ class ClusterWatch:
             self._is_watching = True
             for body, _ in self._cluster.statuses():
                 self._compare(now_ms, body, report_new=False)
+            for name in sorted(self._cluster.applications.keys() - self._cluster.alarms.keys()):
+                self._compare(now_ms, AlarmStatus(name, AlarmState.HEALTHY), report_new=False)
         if self._is_watching and "warnings" in self._headers:
             self._pending.extend((each, False) for each in self._warnings(now_ms, summary))
         return self._release()
@@ -170,7 +174,7 @@ class ClusterWatch:
                 return body.last_event_time_s
             case HealthStatus() if body.namespec in self._cluster.processes:
                 return self._cluster.processes[body.namespec].last_event_time_s
-            case ApplicationStatus(name):
+            case ApplicationStatus(name) | AlarmStatus(name):
                 members = (
                     p for p in self._cluster.processes.values() if p.application_name == name
                 )

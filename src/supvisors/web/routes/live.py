@@ -30,6 +30,7 @@ from supvisors.web.http.access import AccessControl, HttpCaller
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.gateway import CommandGateway
 from supvisors.web.routes.streaming import CHECK_PERIOD_S, OpenStream, StreamSender, race
+from supvisors.wire import HEADERS
 
 SUBPROTOCOL: Final = "supvisors.v1"
 FRAME_PERIOD_S: Final = 1 / 60
@@ -38,7 +39,7 @@ UNSUPPORTED_DATA = 1003
 OWN_CODES = 4000
 #: The other keys that each action accepts. `by` is ignored, as the token identifies the caller.
 _ACTIONS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
-_STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "health", "board"})
+_STATUSES: Final = frozenset({*HEADERS, "board"}) - {"event"}
 
 
 class _BinaryFrameError(Exception):

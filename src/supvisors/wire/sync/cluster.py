@@ -8,6 +8,8 @@ from typing import TypeVar
 
 from supvisors.model import (
     AddressStatus,
+    AlarmState,
+    AlarmStatus,
     ApplicationStatus,
     Body,
     HealthState,
@@ -30,8 +32,8 @@ def key_of(body: Body) -> Key:
     match body:
         case AddressStatus():
             return AddressStatus, body.address_name, ""
-        case ApplicationStatus():
-            return ApplicationStatus, body.application_name, ""
+        case ApplicationStatus() | AlarmStatus():
+            return type(body), body.application_name, ""
         case ProcessStatus():
             return ProcessStatus, body.application_name, body.process_name
         case HealthStatus():
@@ -50,6 +52,7 @@ class Cluster:
         facts: details such as the exit code, by namespec. A process without details has no entry.
         health: the results of health checks, by namespec and then by host. There is no entry for
             the state NONE.
+        alarms: the health status of each application that is DEGRADED or DOWN, by name.
     """
 
     def __init__(self) -> None:
@@ -59,6 +62,7 @@ class Cluster:
         self._processes: dict[str, ProcessStatus] = {}
         self._facts: dict[str, ProcessFacts] = {}
         self._health: dict[str, dict[str, HealthStatus]] = {}
+        self._alarms: dict[str, AlarmStatus] = {}
 
     @property
     def addresses(self) -> Mapping[str, AddressStatus]:
@@ -80,6 +84,10 @@ class Cluster:
     def health(self) -> Mapping[str, Mapping[str, HealthStatus]]:
         return MappingProxyType(self._health)
 
+    @property
+    def alarms(self) -> Mapping[str, AlarmStatus]:
+        return MappingProxyType(self._alarms)
+
     def statuses(self) -> Iterator[tuple[Body, ProcessFacts | None]]:
         """Yield (status, details) pairs. Only processes have details, such as their exit code."""
         if self.supvisors is not None:
@@ -90,6 +98,7 @@ class Cluster:
             yield status, self._facts.get(name)
         for by_host in self._health.values():
             yield from ((status, None) for status in by_host.values())
+        yield from ((status, None) for status in self._alarms.values())
 
     def apply(self, body: Body, facts: ProcessFacts | None = None) -> bool:
         """Store a status and return whether it changed anything."""
@@ -111,6 +120,10 @@ class Cluster:
                 return _put(self._processes, name, body) or is_new
             case HealthStatus():
                 return self._apply_health(body)
+            case AlarmStatus(name, AlarmState.HEALTHY):
+                return self._alarms.pop(name, None) is not None
+            case AlarmStatus():
+                return _put(self._alarms, body.application_name, body)
             case ProcessEvent():
                 return False
 
@@ -137,15 +150,13 @@ class Cluster:
         for name in self._addresses.keys() - names:
             del self._addresses[name]
 
-    def health_missing_in(self, keys: Iterable[Key]) -> list[HealthStatus]:
-        """Return the stored health statuses that a new snapshot lacks, by namespec and host."""
+    def health_missing_in(self, keys: Iterable[Key]) -> list[HealthStatus | AlarmStatus]:
+        """Return the stored health statuses and then the alarms that a snapshot lacks, sorted."""
         known = set(keys)
-        return [
-            status
-            for _, by_host in sorted(self._health.items())
-            for _, status in sorted(by_host.items())
-            if key_of(status) not in known
-        ]
+        tables: list[Mapping[str, HealthStatus | AlarmStatus]]
+        tables = [*(self._health[name] for name in sorted(self._health)), self._alarms]
+        stored = (table[name] for table in tables for name in sorted(table))
+        return [status for status in stored if key_of(status) not in known]
 
     def missing_in(self, keys: Iterable[Key]) -> list[Gone]:
         """Return the stored processes and applications that a new snapshot (`keys`) lacks.

@@ -63,6 +63,13 @@ enum class HealthState {
     unhealthy = 4,  // the liveness check has failed, or the memory limit is exceeded
 };
 
+// The health status of an application in an alarm.
+enum class AlarmState {
+    healthy = 0,   // the application runs again, or was stopped or removed
+    degraded = 1,  // a process or one of its copies has failed, and the rest runs
+    down = 2,      // a required process is down, or nothing of the application runs
+};
+
 // A state and its name in the protocol.
 template <class State>
 struct Named {
@@ -122,6 +129,13 @@ inline constexpr std::array<Named<HealthState>, 5> states<HealthState>{{
     {HealthState::ready, "READY"},
     {HealthState::late, "LATE"},
     {HealthState::unhealthy, "UNHEALTHY"},
+}};
+
+template <>
+inline constexpr std::array<Named<AlarmState>, 3> states<AlarmState>{{
+    {AlarmState::healthy, "HEALTHY"},
+    {AlarmState::degraded, "DEGRADED"},
+    {AlarmState::down, "DOWN"},
 }};
 
 // Returns the name of a state in the protocol, or an empty string for an invalid value.
@@ -198,9 +212,15 @@ struct HealthStatus {
     std::string reason;  // why it is waiting, late or unhealthy; only for display
 };
 
+// The failure or recovery of an application. Header: alarm.
+struct AlarmStatus {
+    std::string application_name;
+    AlarmState state = AlarmState::healthy;
+};
+
 // Any message of the event interface. Use std::visit or std::get_if to access it.
 using Event = std::variant<SupvisorsStatus, AddressStatus, ApplicationStatus, ProcessStatus,
-                           ProcessEvent, HealthStatus>;
+                           ProcessEvent, HealthStatus, AlarmStatus>;
 
 // Combines lambdas into a visitor: std::visit(overloaded{[](const ProcessEvent& e) {…}, …}, event).
 template <class... Lambdas>
@@ -250,6 +270,10 @@ overloaded(Lambdas...) -> overloaded<Lambdas...>;
     return fields(a) == fields(b);
 }
 
+[[nodiscard]] inline bool operator==(const AlarmStatus& a, const AlarmStatus& b) {
+    return a.application_name == b.application_name && a.state == b.state;
+}
+
 [[nodiscard]] inline bool operator!=(const SupvisorsStatus& a, const SupvisorsStatus& b) {
     return !(a == b);
 }
@@ -266,6 +290,9 @@ overloaded(Lambdas...) -> overloaded<Lambdas...>;
     return !(a == b);
 }
 [[nodiscard]] inline bool operator!=(const HealthStatus& a, const HealthStatus& b) {
+    return !(a == b);
+}
+[[nodiscard]] inline bool operator!=(const AlarmStatus& a, const AlarmStatus& b) {
     return !(a == b);
 }
 

@@ -119,6 +119,16 @@ struct Schema<HealthStatus> {
     };
 };
 
+template <>
+struct Schema<AlarmStatus> {
+    static constexpr std::string_view header = "alarm";
+    static constexpr std::tuple keys{
+        Key{"application_name", &AlarmStatus::application_name},
+        Key{"statecode", &AlarmStatus::state},
+        NameOf{"statename", &AlarmStatus::state},
+    };
+};
+
 // Calls a function with each key of a body, in their order.
 template <class Body, class Function>
 constexpr void for_each_key(Function&& function) {

@@ -42,6 +42,7 @@ public:
     virtual void on_process_status(const ProcessStatus& /*status*/) {}
     virtual void on_process_event(const ProcessEvent& /*event*/) {}
     virtual void on_health_status(const HealthStatus& /*status*/) {}
+    virtual void on_alarm_status(const AlarmStatus& /*status*/) {}
 };
 
 // Calls the listener's method for this type of event.
@@ -54,6 +55,7 @@ inline void dispatch(const Event& event, Listener& listener) {
             [&](const ProcessStatus& status) { listener.on_process_status(status); },
             [&](const ProcessEvent& happened) { listener.on_process_event(happened); },
             [&](const HealthStatus& status) { listener.on_health_status(status); },
+            [&](const AlarmStatus& status) { listener.on_alarm_status(status); },
         },
         event);
 }
@@ -82,6 +84,7 @@ public:
     void subscribe_process_status() { connection_.subscribe(header_of<ProcessStatus>); }
     void subscribe_process_event() { connection_.subscribe(header_of<ProcessEvent>); }
     void subscribe_health_status() { connection_.subscribe(header_of<HealthStatus>); }
+    void subscribe_alarm_status() { connection_.subscribe(header_of<AlarmStatus>); }
 
     void unsubscribe_all() { connection_.unsubscribe(""); }
     void unsubscribe_supvisors_status() { connection_.unsubscribe(header_of<SupvisorsStatus>); }
@@ -92,6 +95,7 @@ public:
     void unsubscribe_process_status() { connection_.unsubscribe(header_of<ProcessStatus>); }
     void unsubscribe_process_event() { connection_.unsubscribe(header_of<ProcessEvent>); }
     void unsubscribe_health_status() { connection_.unsubscribe(header_of<HealthStatus>); }
+    void unsubscribe_alarm_status() { connection_.unsubscribe(header_of<AlarmStatus>); }
 
     // Returns the next event. Returns std::nullopt after `timeout`, or when a signal interrupts the
     // wait, so that your loop can check a flag that the signal handler set. A timeout of 0 does not

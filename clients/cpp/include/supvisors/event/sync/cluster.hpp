@@ -36,6 +36,8 @@ public:
     [[nodiscard]] const Table<Facts>& facts() const noexcept { return facts_; }
     // Indexed by namespec, and then by host. There is no entry for HealthState::none.
     [[nodiscard]] const Table<Table<HealthStatus>>& health() const noexcept { return health_; }
+    // Indexed by application. There is no entry for AlarmState::healthy.
+    [[nodiscard]] const Table<AlarmStatus>& alarms() const noexcept { return alarms_; }
 
     // Stores a status, and returns whether it changed anything.
     bool apply(const detail::StatusItem& item) {
@@ -58,6 +60,11 @@ public:
                 },
                 [](const ProcessEvent&) { return false; },
                 [&](const HealthStatus& status) { return put_health(status); },
+                [&](const AlarmStatus& status) {
+                    return status.state == AlarmState::healthy
+                               ? alarms_.erase(status.application_name) != 0
+                               : put(alarms_, status.application_name, status);
+                },
             },
             item.body);
     }
@@ -94,6 +101,24 @@ public:
         }
         for (const HealthStatus& status : cleared) {
             put_health(status);
+        }
+        return cleared;
+    }
+
+    // Removes the alarms that are not in a snapshot. Returns AlarmState::healthy for each of them,
+    // sorted by application.
+    [[nodiscard]] std::vector<AlarmStatus> keep_only_alarms(
+        const std::vector<detail::StatusItem>& items) {
+        Table<AlarmStatus> missing = alarms_;
+        for (const detail::StatusItem& item : items) {
+            if (const auto* status = std::get_if<AlarmStatus>(&item.body)) {
+                missing.erase(status->application_name);
+            }
+        }
+        std::vector<AlarmStatus> cleared;
+        for (const auto& entry : missing) {
+            alarms_.erase(entry.first);
+            cleared.push_back({entry.first, AlarmState::healthy});
         }
         return cleared;
     }
@@ -176,6 +201,7 @@ private:
     Table<ProcessStatus> processes_;
     Table<Facts> facts_;
     Table<Table<HealthStatus>> health_;
+    Table<AlarmStatus> alarms_;
 };
 
 }  // namespace supvisors::event

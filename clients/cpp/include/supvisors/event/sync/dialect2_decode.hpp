@@ -178,10 +178,11 @@ auto optional_at(const Field& object, const char* key, Read&& read)
         positions.seqs.emplace(name, number(*seq));
     }
     const auto has_seq = [&](std::string_view name) {
-        return name == header_of<HealthStatus> || positions.seqs.count(name) != 0;
+        return name == header_of<HealthStatus> || name == header_of<AlarmStatus> ||
+               positions.seqs.count(name) != 0;
     };
     if (!std::all_of(all_headers.begin(), all_headers.end(), has_seq) || !has_seq(removed_name)) {
-        throw SchemaError{"seqs must contain 'removed' and every header except 'health'"};
+        throw SchemaError{"seqs must contain 'removed' and every header except 'health' and 'alarm'"};
     }
     positions.journal = optional_at(value, "journal", read_position);
     positions.sources = read_sources(value);

@@ -137,6 +137,10 @@ private:
             outputs.emplace_back(
                 Change{std::move(cleared), std::nullopt, std::nullopt, snapshot.positions.time_ms});
         }
+        for (AlarmStatus& cleared : cluster_.keep_only_alarms(snapshot.statuses)) {
+            outputs.emplace_back(
+                Change{std::move(cleared), std::nullopt, std::nullopt, snapshot.positions.time_ms});
+        }
         for (Vanished& gone : cluster_.keep_only(snapshot.statuses)) {
             outputs.emplace_back(std::move(gone));
         }

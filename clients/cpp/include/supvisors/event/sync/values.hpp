@@ -48,7 +48,7 @@ struct Positions {
     std::optional<Position> journal;
     Sources sources;
 
-    // `health` is listed only after its first message.
+    // `health` and `alarm` are listed only after their first message.
     [[nodiscard]] std::int64_t seq_of(std::string_view name) const {
         const auto found = seqs.find(name);
         return found == seqs.end() ? 0 : found->second;

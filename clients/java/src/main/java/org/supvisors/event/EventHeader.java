@@ -63,7 +63,9 @@ public enum EventHeader {
             "address",
             "statecode",
             "statename",
-            "reason");
+            "reason"),
+    /** The failure or recovery of an application: {@link SupvisorsAlarmInfo}. */
+    ALARM("alarm", SupvisorsAlarmInfo::new, "application_name", "statecode", "statename");
 
     /** Builds a message from the fields of its body. */
     @FunctionalInterface

@@ -97,7 +97,9 @@ final class StatusLog {
                 changes.add(status);
             }
         }
-        for (SupvisorsHealthInfo cleared : cluster.retainHealth(snapshot.statuses())) {
+        List<SupvisorsMessage> absent = new ArrayList<>(cluster.retainHealth(snapshot.statuses()));
+        absent.addAll(cluster.retainAlarms(snapshot.statuses()));
+        for (SupvisorsMessage cleared : absent) {
             changes.add(new SyncOutput.Status(cleared, null, snapshot.positions().timeMs()));
         }
         changes.addAll(cluster.retain(snapshot.statuses()));

@@ -37,6 +37,7 @@ public final class SupvisorsCluster {
     private final Map<String, SupvisorsApplicationInfo> applications = new LinkedHashMap<>();
     private final Map<String, Process> processes = new LinkedHashMap<>();
     private final Map<Replica, SupvisorsHealthInfo> health = new TreeMap<>(Replica.ORDER);
+    private final Map<String, SupvisorsAlarmInfo> alarms = new TreeMap<>(Names.ORDER);
 
     SupvisorsCluster() {}
 
@@ -116,6 +117,21 @@ public final class SupvisorsCluster {
         return List.copyOf(health.values());
     }
 
+    /**
+     * Returns the alarm of an application.
+     *
+     * @param name the name of the application
+     * @return the alarm, or empty unless the application is DEGRADED or DOWN
+     */
+    public synchronized Optional<SupvisorsAlarmInfo> getAlarm(String name) {
+        return Optional.ofNullable(alarms.get(name));
+    }
+
+    /** {@return a copy of the alarms of all DEGRADED and DOWN applications, sorted by name} */
+    public synchronized List<SupvisorsAlarmInfo> getAlarms() {
+        return List.copyOf(alarms.values());
+    }
+
     /** Stores a status, and returns whether it changed anything. */
     synchronized boolean apply(SupvisorsMessage body, ProcessFacts facts) {
         if (body instanceof SupvisorsStatus status) {
@@ -137,6 +153,11 @@ public final class SupvisorsCluster {
             return info.getHealthState() == HealthState.NONE
                     ? health.remove(Replica.of(info)) != null
                     : !info.equals(health.put(Replica.of(info), info));
+        }
+        if (body instanceof SupvisorsAlarmInfo info) {
+            return info.getAlarmState() == AlarmState.HEALTHY
+                    ? alarms.remove(info.getApplicationName()) != null
+                    : !info.equals(alarms.put(info.getApplicationName(), info));
         }
         return false; // a process event is not a status
     }
@@ -167,6 +188,21 @@ public final class SupvisorsCluster {
                         .toList();
         health.keySet().retainAll(listed);
         return cleared;
+    }
+
+    /**
+     * Removes the alarms that are not in a snapshot.
+     *
+     * @return the status HEALTHY for each of them, sorted by application
+     */
+    synchronized List<SupvisorsAlarmInfo> retainAlarms(Collection<SyncOutput.Status> statuses) {
+        Set<String> listed = new HashSet<>();
+        for (SyncOutput.Status status : statuses) {
+            if (status.body() instanceof SupvisorsAlarmInfo info) {
+                listed.add(info.getApplicationName());
+            }
+        }
+        return missing(alarms, listed).stream().map(name -> alarms.remove(name).cleared()).toList();
     }
 
     /**

@@ -49,4 +49,11 @@ public interface SupvisorsEventListener {
      * @param status the new health
      */
     default void onHealthStatus(SupvisorsHealthInfo status) {}
+
+    /**
+     * Called when an application has failed or recovered.
+     *
+     * @param status the new health status of the application
+     */
+    default void onAlarmStatus(SupvisorsAlarmInfo status) {}
 }

@@ -117,6 +117,11 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
         subscribeTo(EventHeader.HEALTH);
     }
 
+    /** Subscribes to the failures and recoveries of applications. */
+    public void subscribeToAlarmStatus() {
+        subscribeTo(EventHeader.ALARM);
+    }
+
     /** Cancels one call of {@link #subscribeToAll}. */
     public void unsubscribeFromAll() {
         requests.add(socket -> socket.unsubscribe(ALL));
@@ -150,6 +155,11 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     /** Cancels one call of {@link #subscribeToHealthStatus}. */
     public void unsubscribeFromHealthStatus() {
         unsubscribeFrom(EventHeader.HEALTH);
+    }
+
+    /** Cancels one call of {@link #subscribeToAlarmStatus}. */
+    public void unsubscribeFromAlarmStatus() {
+        unsubscribeFrom(EventHeader.ALARM);
     }
 
     /**

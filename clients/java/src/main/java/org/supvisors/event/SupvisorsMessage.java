@@ -14,7 +14,8 @@ public abstract sealed class SupvisorsMessage
                 SupvisorsApplicationInfo,
                 SupvisorsProcessInfo,
                 SupvisorsProcessEvent,
-                SupvisorsHealthInfo {
+                SupvisorsHealthInfo,
+                SupvisorsAlarmInfo {
 
     SupvisorsMessage() {}
 

@@ -20,12 +20,13 @@ final class Topics {
     static final String REMOVED = MARK + REMOVED_NAME;
     static final String HEARTBEAT = MARK + "beat";
 
-    /** The message types that every position lists. It lists health after its first message. */
+    /** The message types of every position. The others appear with their first message. */
     static final List<String> ALWAYS_SEQUENCED =
             Stream.concat(
                             Stream.of(EventHeader.values()).map(EventHeader::getText),
                             Stream.of(REMOVED_NAME))
                     .filter(name -> !name.equals(EventHeader.HEALTH.getText()))
+                    .filter(name -> !name.equals(EventHeader.ALARM.getText()))
                     .toList();
 
     /** The number of request slots, which a client uses in rotation. */

@@ -108,6 +108,7 @@ class ContractTest {
         assertCodes(EventHeader.APPLICATION, ApplicationState.values(), ApplicationState::getCode);
         assertCodes(EventHeader.PROCESS, ProcessState.values(), ProcessState::getCode);
         assertCodes(EventHeader.HEALTH, HealthState.values(), HealthState::getCode);
+        assertCodes(EventHeader.ALARM, AlarmState.values(), AlarmState::getCode);
     }
 
     private static <S extends Enum<S>> void assertCodes(

@@ -133,6 +133,9 @@ class TranscriptsTest {
         if (!cluster.getHealth().isEmpty()) {
             mirror.put("health", cluster.getHealth().stream().map(SupvisorsMessage::asMap).toList());
         }
+        if (!cluster.getAlarms().isEmpty()) {
+            mirror.put("alarm", cluster.getAlarms().stream().map(SupvisorsMessage::asMap).toList());
+        }
         return mirror;
     }
 

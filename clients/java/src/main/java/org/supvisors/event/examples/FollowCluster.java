@@ -17,6 +17,7 @@ import org.supvisors.event.Gap;
 import org.supvisors.event.Missed;
 import org.supvisors.event.ProcessFacts;
 import org.supvisors.event.SupvisorsAddressInfo;
+import org.supvisors.event.SupvisorsAlarmInfo;
 import org.supvisors.event.SupvisorsApplicationInfo;
 import org.supvisors.event.SupvisorsCluster;
 import org.supvisors.event.SupvisorsHealthInfo;
@@ -90,6 +91,7 @@ public final class FollowCluster implements SupvisorsSyncListener {
         cluster.getApplications().forEach(this::printState);
         cluster.getProcesses().forEach(this::printState);
         cluster.getHealth().forEach(this::printState);
+        cluster.getAlarms().forEach(this::printState);
         saveCursor();
     }
 
@@ -115,6 +117,11 @@ public final class FollowCluster implements SupvisorsSyncListener {
 
     @Override
     public void onHealthStatus(SupvisorsHealthInfo status) {
+        printChange(status, Optional.empty());
+    }
+
+    @Override
+    public void onAlarmStatus(SupvisorsAlarmInfo status) {
         printChange(status, Optional.empty());
     }
 

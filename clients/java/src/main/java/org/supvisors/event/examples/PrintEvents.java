@@ -4,6 +4,7 @@ import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import org.supvisors.event.EventEndpoint;
 import org.supvisors.event.SupvisorsAddressInfo;
+import org.supvisors.event.SupvisorsAlarmInfo;
 import org.supvisors.event.SupvisorsApplicationInfo;
 import org.supvisors.event.SupvisorsErrorHandler;
 import org.supvisors.event.SupvisorsEventListener;
@@ -78,6 +79,11 @@ public final class PrintEvents implements SupvisorsEventListener {
 
     @Override
     public void onHealthStatus(SupvisorsHealthInfo status) {
+        print(status);
+    }
+
+    @Override
+    public void onAlarmStatus(SupvisorsAlarmInfo status) {
         print(status);
     }
 
