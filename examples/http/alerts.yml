@@ -17,13 +17,15 @@ groups:
         annotations:
           summary: "Host {{ $labels.address }} is unreachable or fenced"
       - alert: SupvisorsApplicationFailed
-        expr: max by (application) (supvisors_application_failure{kind="major"}) == 1
+        expr: max by (application) (supvisors_application_health{status="Down"}) == 1
+        for: 1m
         annotations:
-          summary: "A required program of application {{ $labels.application }} is down"
-      - alert: SupvisorsProcessFatal
-        expr: max by (application) (supvisors_processes{state="FATAL"}) > 0
+          summary: "Application {{ $labels.application }} is down"
+      - alert: SupvisorsApplicationDegraded
+        expr: max by (application) (supvisors_application_health{status="Degraded"}) == 1
+        for: 1m
         annotations:
-          summary: "Application {{ $labels.application }} has a FATAL process"
+          summary: "A process of application {{ $labels.application }} has failed or is unreachable"
       - alert: SupvisorsCrashLoop
         expr: increase(supvisors_process_restarts_total[10m]) > 5
         annotations:

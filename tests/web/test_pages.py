@@ -200,5 +200,8 @@ def test_prometheus_scrapes_metrics_raises_alerts_and_runs_the_dashboard_queries
         [tool("prometheus"), *(f"--{k}={v}" for k, v in flags.items())], directory / "out"
     ):
         wait_for(lambda: server.status_of("/-/ready") == 200, (directory / "out.err").read_text)
-        for query in (*queries, 'ALERTS{alertname="SupvisorsProcessFatal",application="crash"}'):
+        for query in (
+            *queries,
+            'ALERTS{alertname="SupvisorsApplicationFailed",application="crash"}',
+        ):
             wait_for(lambda: found(query), query, every_s=0.3)  # noqa: B023
