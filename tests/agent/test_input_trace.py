@@ -71,6 +71,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "table": None,
                 "reports": [],
                 "directors": None,
+                "missing_hosts": [],
                 "rules": {
                     "timestamp": 1,
                     "data": "x",

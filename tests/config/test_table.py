@@ -29,7 +29,7 @@ NAMES = """
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
     statistics cluster cluster_name cluster_credentials cluster_cert cluster_key cluster_ca consoles
-    core labels
+    core labels require_keys
 """
 
 GOOD: list[tuple[str, str, Any]] = [
@@ -52,6 +52,7 @@ GOOD: list[tuple[str, str, Any]] = [
     ("inactivity_ticks", "2", 2),
     ("quorum", "3", 3),
     ("labels", "@gpu, console,, gpu", ("gpu", "console")),
+    ("require_keys", "true", True),
     ("core", "alpha, beta", ("alpha", "beta")),
     ("directors", "alpha , beta,alpha", ("alpha", "beta")),
     ("starting_strategy", "less_loaded", StartingStrategy.LESS_LOADED),

@@ -113,11 +113,13 @@ class CurrentConfig:
         settings: replaced whenever the roster or the directors change.
         roster: replaced whenever a host is added, changed or removed.
         saved_directors: the record that was loaded from `state_dir` at start-up, if any.
+        missing_hosts: see `Started`.
     """
 
     settings: Settings
     roster: tuple[RosterEntry, ...]
     saved_directors: DirectorRecord | None
+    missing_hosts: tuple[str, ...]
 
 
 class Agent:
@@ -272,6 +274,7 @@ class Agent:
                 table=table,
                 rules=self._rules.stored,
                 directors=self._config.saved_directors,
+                missing_hosts=self._config.missing_hosts,
             )
         )
         if nats_link is not None:

@@ -155,8 +155,8 @@ async def _build(
     state_dir = prepare_state_dir(configured, hello)  # before any file in it is trusted
     state_lock = lock_state_dir(configured, hello)
     settings, saved_directors = read_directors(configured, records, log)
-    settings, roster = read_roster(settings, hello, records, log)
-    config = CurrentConfig(settings, roster, saved_directors)
+    settings, roster, missing_hosts = read_roster(settings, hello, records, state_dir.keys, log)
+    config = CurrentConfig(settings, roster, saved_directors, missing_hosts)
     guard = _start_receive_guard(config)
 
     stored_rules = records.load_rules()

@@ -27,7 +27,7 @@ from supvisors.config import (
     parse_settings,
 )
 from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import PersistRoster
+from supvisors.core.outputs import DirectorsChanged, PersistRoster
 from supvisors.core.records import DirectorRecord
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY
@@ -42,9 +42,11 @@ from supvisors.storage.credentials import nats_problems
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
 from supvisors.storage.roster_file import (
+    directors_in_table,
     ignored_address_warnings,
     initial_roster,
     with_directors,
+    with_hosts_in_table,
     with_roster,
 )
 from supvisors.storage.saved_records import SavedRecords
@@ -108,6 +110,8 @@ def read_directors(
     Return the updated settings, and the saved record or None.
     """
     record = records.load_directors(is_mesh=settings.topology is Topology.MESH)
+    if record is None and (record := directors_in_table(settings)) is not None:
+        records.save(DirectorsChanged(record, ()))
     if record is not None and set(record.names) != set(settings.directors):
         reason = "the 'directors' option is ignored, because hosts have been promoted or demoted"
         log.write("info", reason, [("directors", ", ".join(record.names))])
@@ -115,20 +119,27 @@ def read_directors(
 
 
 def read_roster(
-    settings: Settings, hello: HelloFrame, records: SavedRecords, log: Log
-) -> tuple[Settings, tuple[RosterEntry, ...]]:
+    settings: Settings, hello: HelloFrame, records: SavedRecords, keys: Keys | None, log: Log
+) -> tuple[Settings, tuple[RosterEntry, ...], tuple[str, ...]]:
     """Build the cluster's host list from the saved list and the options.
 
-    Return the updated settings, and that list.
+    Return the updated settings, that list, and the hosts whose keys or records in the table show
+    that the saved list has been lost.
     """
     saved = () if settings.is_member else records.load_roster()
+    if not saved and not settings.is_member and not settings.servers:  # NATS: see `Enrolment`
+        found = with_hosts_in_table(settings)
+        names = {entry.name for entry in found.addresses}
+        names.update(keys.peers if keys is not None else ())
+        if missing := names.difference(entry.name for entry in settings.addresses):
+            return found, initial_roster(found, ()), tuple(sorted(missing))
     roster = initial_roster(settings, saved)
     is_new = not settings.is_member and not any(entry.stamp for entry in saved) and roster != saved
     if is_new and (saved or len(roster) > 1):  # a later configuration may have no `address_list`
         records.save(PersistRoster(roster))
     for warning in ignored_address_warnings(settings, roster, _where(hello)):
         log.write("warn", "configuration warning", [("message", warning)])
-    return with_roster(settings, roster), roster
+    return with_roster(settings, roster), roster, ()
 
 
 def read_rules(settings: Settings, hello: HelloFrame, log: Log, *, is_needed: bool) -> ClusterRules:

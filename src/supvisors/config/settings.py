@@ -66,6 +66,7 @@ class Settings:
         consoles: the members whose commands this director accepts.
         labels: the tags of this host, without `@`.
         core: the directors of a mesh that vote and may become master; empty for all directors.
+        require_keys: a missing key is an error, even on a single host.
         host_aliases: pairs of a `host` or `host:port` in `supvisors_list`, and its entries' names.
         removed: the hosts that were removed from the roster; see `storage/roster_file.py`.
     """
@@ -104,6 +105,7 @@ class Settings:
     consoles: tuple[str, ...] = ()
     labels: tuple[str, ...] = ()
     core: tuple[str, ...] = ()
+    require_keys: bool = False
     host_aliases: tuple[tuple[str, tuple[str, ...]], ...] = ()
     removed: tuple[str, ...] = ()
 

@@ -521,4 +521,11 @@ OPTIONS: Final = (
         "Tags of this host, which rules refer to as @NAME.",
         details="See [Choosing hosts](rules.md#choosing-hosts). A leading `@` is dropped.",
     ),
+    Option(
+        "require_keys",
+        BOOLEAN,
+        False,
+        "Do not start the agent if this host's key is missing.",
+        details="`init` and `join` set it, so that a host that loses `state_dir` cannot run alone.",
+    ),
 )

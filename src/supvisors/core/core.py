@@ -546,6 +546,7 @@ class Core:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
         self._coordinator.enrolment.load(started.roster)
+        self._coordinator.roster.missing = started.missing_hosts
         self._coordinator.director_changes.load(started.directors)
         self._coordinator.load_table(started.table if self._member is None else None)
         self._coordinator.last_reports.load(started.reports)

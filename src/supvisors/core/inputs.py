@@ -58,6 +58,7 @@ class Started:
         reports: the last saved process lists of other hosts.
         directors: the saved record whose names the core was created with, or None.
         rules: the saved copy of the stored rules.
+        missing_hosts: if the saved roster is lost, the hosts that only other saved state names.
     """
 
     fences: tuple[Fence, ...] = ()
@@ -69,6 +70,7 @@ class Started:
     reports: tuple[HostLost, ...] = ()
     directors: DirectorRecord | None = None
     rules: RulesRecord = NO_STORED_RULES
+    missing_hosts: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -548,6 +548,9 @@ class Orchestrator:
         """Return whether a new master has received enough reports from the hosts to act."""
         if self._has_taken_over or self._hosts.awaits_followers:
             return self._has_taken_over
+        coordinator = self._coordinator
+        if coordinator.lease is not None and coordinator.enrolment.admit_from_table(self._table):
+            return False
         is_cold_start = self._hosts.is_cold_start()
         if is_cold_start is not None:
             self._write_cluster_record(is_cold_start=is_cold_start)

@@ -17,6 +17,10 @@ from supvisors.shared.exposure import exposed
 
 OPTION = "state_dir"
 _SET_HINT = "Set an absolute path, for example: state_dir = %(here)s/state"
+_LOST_HINT = (
+    "If this host has lost its state_dir, restore it, or join the cluster again as described in "
+    "docs/operations.md. Run 'supvisors keys init' only if the cluster has no other host"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +82,7 @@ def inspect_state_dir(settings: Settings, where: Where, agent: int | None = None
         return StateDir(None, (fault,), tuple(warnings))
     if keys is None:
         problem = f"there is no key in {KeyStore(path).own_path}, but {need}"
-        hint = "Run 'supvisors keys init'"
+        hint = _LOST_HINT if settings.require_keys else "Run 'supvisors keys init'"
         faults = [config_problem(OPTION, path, problem, hint)] if need else []
         return StateDir(None, tuple(faults), tuple(warnings))
     warnings += [
@@ -118,7 +122,7 @@ def _why_keys_required(settings: Settings) -> str:
         return f"agents need keys to communicate over the network (with {', '.join(far)})"
     if settings.event_host is not None:
         return f"event clients on {settings.event_host} (event_host) must authenticate with keys"
-    return ""
+    return "require_keys is set" if settings.require_keys else ""
 
 
 def _keys(path: str, settings: Settings) -> Keys | None:

@@ -14,8 +14,9 @@ from dataclasses import replace
 from supvisors.config import AddressEntry, ConfigProblem, Settings, Where
 from supvisors.config.cluster import MESH
 from supvisors.core.messages import FIRST_STAMP, RosterEntry
-from supvisors.core.records import DirectorRecord
+from supvisors.core.records import DirectorRecord, HostRecord, VoterRecord
 from supvisors.storage.record_file import DIRECTORS, ROSTER, StateFile
+from supvisors.storage.table_file import peek_records
 
 
 def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
@@ -36,6 +37,29 @@ def saved_directors(settings: Settings) -> DirectorRecord | None:
     if settings.state_dir is None or settings.cluster == MESH:
         return None
     return next(iter(StateFile(settings.state_dir, DIRECTORS).peek()), None)
+
+
+def directors_in_table(settings: Settings) -> DirectorRecord | None:
+    """Return the directors in the saved table, if a host outside the option `directors` votes.
+
+    Such a host was promoted, so the file with the directors has been lost.
+    """
+    records = peek_records(settings.state_dir) if settings.cluster != MESH else ()
+    voters = {name for r in records if isinstance(r, VoterRecord) for name, _ in r.voters}
+    found = (r for r in records if isinstance(r, DirectorRecord) and r.directors)
+    return None if voters <= set(settings.directors) else next(found, None)
+
+
+def with_hosts_in_table(settings: Settings) -> Settings:
+    """Return the settings plus the hosts that only the saved table has, at their last addresses."""
+    listed = {entry.name for entry in settings.addresses}
+    hosts = (r for r in peek_records(settings.state_dir) if isinstance(r, HostRecord))
+    added = tuple(
+        AddressEntry(host.address, host.machine.ip or host.address, host.machine.port)
+        for host in hosts
+        if host.machine is not None and not host.is_released and host.address not in listed
+    )
+    return replace(settings, addresses=settings.addresses + added) if added else settings
 
 
 def with_directors(settings: Settings, record: DirectorRecord | None) -> Settings:

@@ -101,6 +101,13 @@ class TableFile:
             stream.write(_HEADER.pack(_MAGIC, self._length))
 
 
+def peek_records(state_dir: str | None) -> tuple[TableRecord, ...]:
+    """Return the saved records, or none on any error. A damaged file is not renamed."""
+    with contextlib.suppress(OSError, TableFormatError):
+        return TableFile(state_dir).load().table.records if state_dir is not None else ()
+    return ()
+
+
 def _writes_in(data: bytes) -> Iterator[SavedTable]:
     if len(data) < _HEADER.size or not data.startswith(_MAGIC):
         raise TableFormatError("its header is invalid")

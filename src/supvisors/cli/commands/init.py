@@ -159,6 +159,7 @@ def _new_host(
         **({"internal_port": str(port)} if port else {}),
         **setup.local_options(port),
         "rules_file": setup.rules_file,
+        "require_keys": "true",
     }
     target = setup.key_target(options)
     _check_no_old_cluster(target)

@@ -244,6 +244,7 @@ def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:
     return {
         "address_list": ", ".join(map(str, listed)),
         "internal_port": str(own.port),
+        **({"require_keys": "true"} if own.key else {}),
         **welcome.options,
     }
 

@@ -383,7 +383,8 @@ class HostSetup:
                 "write an absolute path, for example: state_dir = %(here)s/state",
             )
         settings = replace(settings, user=self._agent_user)  # root creates the keys for that user
-        alone = replace(settings, addresses=(settings.local,), event_host=None)  # needs no keys yet
+        # The keys do not exist yet.
+        alone = replace(settings, addresses=(settings.local,), event_host=None, require_keys=False)
         _reject(
             directory_check.inspect_state_dir(alone, locate_in_files(*reading.files)).faults,
             problem,

@@ -255,7 +255,13 @@ class Coordinator:
     @property
     def has_quorum(self) -> bool:
         """Whether this agent reaches enough voters to be the master."""
-        return self.quorum.may_elect(self.membership.present) and not self.own_name.is_suspended
+        may_lead = not self.own_name.is_suspended and not self.awaits_roster
+        return may_lead and self.quorum.may_elect(self.membership.present)
+
+    @property
+    def awaits_roster(self) -> bool:
+        """Whether this host has lost the host list, and would form a second cluster by itself."""
+        return bool(self.roster.missing) and self.membership.present == self._local.as_set
 
     @property
     def lacks_quorum(self) -> bool:
@@ -292,6 +298,8 @@ class Coordinator:
         host as a director.
         """
         if isinstance(self.store, ReplicatedStore):
+            if self.awaits_roster:
+                self.enrolment.publish()
             self.store.recover(self.leadership.highest_epoch)
         elif self.lease is not None:
             self.lease.force()

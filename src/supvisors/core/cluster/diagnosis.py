@@ -9,6 +9,7 @@ from typing import Final
 
 from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.leadership import NAMES_MAX
 from supvisors.core.cluster.lease import TTL_S
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.findings import Action, Finding, ProblemCause, action
@@ -118,6 +119,14 @@ def why_no_master(coordinator: Coordinator) -> str:
         return (
             "no master: no NATS server responds, so automatic starts and failover are suspended. "
             "Hint: check the NATS servers and the network"
+        )
+    if coordinator.awaits_roster:
+        return (
+            "no master: this host has lost its list of hosts, and reaches none of those that its "
+            f"keys or its table name ({', '.join(coordinator.roster.missing[:NAMES_MAX])}). Hint: "
+            "copy roster.json, and directors.json if it exists, from the state_dir of a director, "
+            "then run 'supervisorctl restart supvisors'. If those hosts are gone for good, run "
+            "'supvisors cluster recover'"
         )
     if directors.is_member and membership.usable:
         return (

@@ -18,6 +18,7 @@ from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
 from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
 from supvisors.core.outputs import RosterChanged
+from supvisors.core.records import HostRecord, TableRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import AddressSet
@@ -175,6 +176,22 @@ class Enrolment:
         new = [name for name in new if name not in self.rejected]
         if leads and new:
             self._write(RosterEntry(name, 0, *applicants[name]) for name in new)
+
+    def admit_from_table(self, records: Iterable[TableRecord]) -> bool:
+        """As a new master, add the hosts that only the table has; return whether there were any.
+
+        The table in JetStream can outlive every copy of the roster. The programs of an unlisted
+        host would then count as lost.
+        """
+        entries = [
+            RosterEntry(host.address, 0, host.machine.ip or host.address, host.machine.port)
+            for host in records
+            if isinstance(host, HostRecord) and host.machine is not None and not host.is_released
+            if self._addresses.get(host.address) is None and self._roster.get(host.address) is None
+        ]
+        if entries:
+            self._write(entries)
+        return bool(entries)
 
     # --- changes of directors --------------------------------------------------------------
 

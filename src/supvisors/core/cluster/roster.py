@@ -36,6 +36,7 @@ class Roster:
         mark: the highest stamp and a checksum, as sent in heartbeats.
         is_reported_removed: a director reports that this host was removed. A removed host cannot
             fetch the roster, and a member never has it.
+        missing: see `Started.missing_hosts`. It is empty once a roster has been received.
     """
 
     def __init__(
@@ -52,6 +53,7 @@ class Roster:
         self.digests = digests
         self.mark = UNCHANGED
         self.is_reported_removed = False
+        self.missing: tuple[str, ...] = ()
         self._is_unlisted = False
 
     def __len__(self) -> int:
@@ -137,6 +139,7 @@ class Roster:
         checksum = sum((slot + 1) * stamp for slot, stamp in stamps) % _PRIME
         self.mark = max((stamp for _, stamp in stamps), default=0), checksum
         if self.has_changed:
+            self.missing = ()
             digest = int.from_bytes(",".join(order).encode()) % _PRIME
             self.digests = replace(self._changed_digests, addresses=f"{digest:x}")
 
