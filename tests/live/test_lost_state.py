@@ -67,6 +67,20 @@ def run_db_on(hosts: Cluster, name: str) -> None:
     (hosts.directory / "alpha" / "supvisors-rules.xml").write_text(RULES)
 
 
+def set_up(hosts: Cluster, name: str, *, is_first: bool, options: str = "") -> None:
+    """Create a host with plain Supervisor. If `is_first`, run `init` and add the options."""
+    (hosts.directory / name).mkdir()
+    host = hosts.by_name[name] = LiveHost(hosts.directory / name)
+    hosts.places[name] = f"{HOST}:{internal_port()}"
+    host.write(base=BASE.replace("= alpha", f"= {name}").replace(RPC, ""))
+    plain = host.conf.read_text().partition("[supvisors]")[0]
+    host.conf.write_text(f"{plain}{programs({'shop': ['db']})}\n")
+    if is_first:
+        init(host_port=hosts.places[name], yes=True, conf=str(host.conf))
+        section = f"[supvisors]\n{QUICK}\n{options}\n"
+        host.conf.write_text(host.conf.read_text().replace("[supvisors]\n", section))
+
+
 def join(hosts: Cluster, name: str, at: str) -> None:
     line = hosts.by_name[at].rpc().supvisors.invite(5, name)
     roster.join(line, place=hosts.places[name], conf=str(hosts.by_name[name].conf))
@@ -81,19 +95,10 @@ def joined(directory: Path, *names: str, options: str = "") -> Iterator[Cluster]
     """
     with cluster(directory, names=()) as hosts:
         for name in ("alpha", *names):
-            (directory / name).mkdir()
-            host = hosts.by_name[name] = LiveHost(directory / name)
-            hosts.places[name] = f"{HOST}:{internal_port()}"
-            host.write(base=BASE.replace("= alpha", f"= {name}").replace(RPC, ""))
-            plain = host.conf.read_text().partition("[supvisors]")[0]
-            host.conf.write_text(f"{plain}{programs({'shop': ['db']})}\n")
-            if name == "alpha":
-                init(host_port=hosts.places[name], yes=True, conf=str(host.conf))
-                section = f"[supvisors]\n{QUICK}\n{options}\n"
-                host.conf.write_text(host.conf.read_text().replace("[supvisors]\n", section))
-            else:
+            set_up(hosts, name, is_first=name == "alpha", options=options)
+            if name != "alpha":
                 join(hosts, name, at="alpha")
-            host.launch()
+            hosts.by_name[name].launch()
             wait_together(hosts, *hosts.by_name)
         hosts.names = tuple(hosts.by_name)
         yield hosts
@@ -234,3 +239,20 @@ def test_only_director_in_nats_mode_finds_its_members_after_losing_the_roster(
         wait_together(hosts, *hosts.names)
         hosts.by_name["alpha"].wait_ready()
         assert spawns(hosts) == ["beta"]
+
+
+def test_rules_from_before_a_host_joined_do_not_replace_those_of_the_cluster(
+    tmp_path: Path,
+) -> None:
+    with joined(tmp_path) as hosts:
+        digest = hosts.by_name["alpha"].rpc().supvisors.apply_rules(RULES)["digest"]
+        set_up(hosts, "beta", is_first=True)
+        beta = hosts.by_name["beta"]
+        beta.start()
+        beta.rpc().supvisors.apply_rules("<root/>")
+        beta.stop()
+        join(hosts, "beta", at="alpha")
+        beta.launch()
+        wait_together(hosts, "alpha", "beta")
+        wait_for(lambda: len(set(hosts.status("beta")["rules"].values())) == 1, hosts.logs)
+        assert hosts.status("beta")["rules"] == {"alpha": digest, "beta": digest}

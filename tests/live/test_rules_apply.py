@@ -256,3 +256,31 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         done = run(hosts, "beta", "rules", "apply", "--yes", *files)
         assert f"~ program {RADIO}: expected_loading 2 -> 3" in done.stdout, done.stderr
         assert loading(hosts, "alpha") == 3
+
+
+def test_a_pair_keeps_its_latest_changes_if_the_outdated_host_boots_first(tmp_path: Path) -> None:
+    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    written = programs({"station": ("radio", "mast")})
+    with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=written) as hosts:
+        alpha, beta = hosts.by_name.values()
+        hosts.start()
+        alpha.rpc().supvisors.apply_rules(rules(1, "*"))
+        beta.stop()
+        latest = alpha.rpc().supvisors.apply_rules(rules(2, "*"))
+        alpha.rpc().supvisors.stop_process(RADIO)
+        alpha.rpc().supvisors.disable("station:mast")
+        alpha.rpc().supvisors.drain("alpha")
+        intents = hosts.status("alpha")["intents"]
+        assert len(intents) == 3
+        alpha.stop()
+
+        hosts.start("beta")
+        assert loading(hosts, "beta") == 1
+        hosts.start("alpha")
+        wait_digest(hosts, latest["digest"])
+        wait_copies(hosts, RADIO, [])
+        wait_for(lambda: hosts.status("beta")["intents"] == intents, hosts.logs)
+
+        # Older rules can still be applied on purpose.
+        beta.rpc().supvisors.apply_rules(rules(1, "*"))
+        assert [loading(hosts, name) for name in hosts.names] == [1, 1]

@@ -222,7 +222,7 @@ class Core:
             self._host_lost,
         )
         self._coordinator = coordinator
-        self._rules = ActiveRules(shared, coordinator.table, digests.rules, parse_rules)
+        self._rules = ActiveRules(shared, coordinator, digests.rules, parse_rules)
         orchestrator = Orchestrator(
             shared, coordinator, options.policy, self._rules, probe_secret, why_not_hosts
         )

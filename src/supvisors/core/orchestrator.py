@@ -39,7 +39,7 @@ from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.orchestration.system_stop import SystemStop, ending_after
 from supvisors.core.orchestration.views import Views
-from supvisors.core.plausibility import is_plausible_backup
+from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_record
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.records import (
     ClusterRecord,
@@ -284,8 +284,11 @@ class Orchestrator:
         assert rules is not None, "a large request has rules or a backup"
         latest = self._table.get(rules.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
-        record = replace(rules, timestamp=max(previous + 1, self.desired.new_timestamp()))
-        self._table.write(record)
+        # Only rules that an earlier master has stored have a timestamp already.
+        timestamp = rules.timestamp or max(previous + 1, self.desired.new_timestamp())
+        record = replace(rules, timestamp=timestamp)
+        if timestamp > previous and is_plausible_table_record(record, self._shared.clock.wall_ns):
+            self._table.write(record)
         return [record]
 
     def _check_can_execute(self, request: Request) -> None:
@@ -375,6 +378,13 @@ class Orchestrator:
             self._exchange.handle_reports((name, host) for name in reports.of_host(host))
         if not self._is_member:
             self.reconciler.mark_all()
+
+    def _send_later_rules(self) -> None:
+        """Send the master the stored rules that it has missed."""
+        master = self._leadership.master
+        if master and self._table.is_current and not self._leadership.leads and self.rules.is_ahead:
+            request = Request("apply_rules", rules=self.rules.stored)
+            self._coordinator.calls.call(master, "request", "", "", ignore_result, request=request)
 
     def _collect_changes(self) -> None:
         self._follow_rules()
@@ -477,6 +487,8 @@ class Orchestrator:
         self._clean_up(is_tick=is_tick)
         if self._is_member:
             return None
+        if is_tick:
+            self._send_later_rules()
         self._refresh_hosts(is_tick=is_tick)
         self._leases.advance(is_tick=is_tick)
         self.slots.elected_s = self._leases.elected_s

@@ -2,13 +2,16 @@
 
 The stored rules are one record of the table, so one commit changes them for the whole cluster, and
 a new master has them before it acts. Members fetch the record from the master.
+
+If the quorum is no majority, a master can have missed a commit. The later rules then win, as the
+later command does in the desired state.
 """
 
 from __future__ import annotations
 
+from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.outputs import PersistRules
 from supvisors.core.records import NO_STORED_RULES, RulesRecord
-from supvisors.core.replication.table import Table
 from supvisors.core.rulebook import RuleBook, RulesParser
 from supvisors.core.shared import Shared
 
@@ -24,11 +27,14 @@ class ActiveRules:
         digest: the digest of the active rules.
     """
 
-    def __init__(self, shared: Shared, table: Table, file_digest: str, parse: RulesParser) -> None:
+    def __init__(
+        self, shared: Shared, coordinator: Coordinator, file_digest: str, parse: RulesParser
+    ) -> None:
         self._addresses = shared.addresses
         self._publisher = shared.publisher
         self._outbox = shared.outbox
-        self._table = table
+        self._coordinator = coordinator
+        self._table = coordinator.table
         self._file_rules = shared.processes.rules
         self._file_digest = file_digest
         self._parse = parse
@@ -45,17 +51,32 @@ class ActiveRules:
         """Activate the placement rules that the master has stored for the whole cluster.
 
         They are read from the assignment table (the master's replicated records), unless the local
-        copy may be outdated. If the table has lost its rules, the master writes its own saved rules
-        back instead.
+        copy may be outdated. If the table has lost its rules or missed later ones, the master
+        writes its own saved rules back instead.
         """
         table = self._table
         record = table.stored.get(NO_STORED_RULES.key, NO_STORED_RULES)
         assert isinstance(record, RulesRecord), "the key determines the type"
-        if table.is_writable and self.stored.timestamp and not record.timestamp:
+        is_lost = self.stored.timestamp and not record.timestamp
+        if table.is_writable and (is_lost or self.is_ahead):
             if table.is_committed(record.key):
-                table.write(self.stored)  # all copies of the table were lost
-        elif table.is_current or record.timestamp > self.stored.timestamp:
+                table.write(self.stored)
+        elif (table.is_current and not self.is_ahead) or record.timestamp > self.stored.timestamp:
             self.replace(record)
+
+    @property
+    def is_ahead(self) -> bool:
+        """Whether this director has rules that were committed without the table's master."""
+        coordinator = self._coordinator
+        local = self._addresses.local.name
+        if not coordinator.quorum.is_low or coordinator.directors.has_members:
+            return False
+        record = self._table.stored.get(NO_STORED_RULES.key, NO_STORED_RULES)
+        assert isinstance(record, RulesRecord), "the key determines the type"
+        # Rules from before this host was added belong to another cluster.
+        entry = coordinator.roster.get(local)
+        latest = max(record.timestamp, entry.stamp if entry is not None else 0)
+        return self.stored.timestamp > latest and coordinator.directors.includes(local)
 
     def replace(self, record: RulesRecord) -> None:
         """Activate and save the placement rules that the master has stored for the cluster.
