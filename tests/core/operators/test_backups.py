@@ -8,8 +8,9 @@ import pytest
 
 from supvisors.core.inputs import MasterRequest, Started
 from supvisors.core.messages import Backup, Fence, Request, RosterEntry
-from supvisors.core.records import Cause, CauseKind, DesiredState
-from supvisors.model import ProcessRule, RunningFailureStrategy
+from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
+from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
+from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
 
 WEB: Final = "shop:web"
@@ -116,3 +117,36 @@ def test_a_host_is_not_restored_if_its_machine_has_another_name_now(former: Rost
     cluster.run_for(2)
     assert restore(cluster, roster=(former,), desired=(start(TOOL),)) == [f"start {TOOL} at alpha"]
     assert tuple(each.address_name for each in cluster.core.view().addresses) == names
+
+
+@pytest.mark.parametrize("failure", ["host lost", "crash"])
+def test_a_start_from_a_clock_that_was_ahead_does_not_undo_a_later_failure(failure: str) -> None:
+    """The lost host may only be disconnected, so a start elsewhere would run the program twice."""
+    cluster = ManagedCluster({WEB: ProcessRule(addresses=("beta", "gamma"), start_sequence=1)})
+    cluster.execute_all()
+    assert cluster.where(WEB) == ("beta",)
+    if failure == "crash":
+        cluster.report_states(WEB, "beta", ProcessState.EXITED, expected=False)
+    else:
+        cluster.lose("beta")
+    assert cluster.run_for(3) == []
+    assert restore(cluster, desired=(start("shop"), start(WEB))) == []
+    response = cluster.response(99)
+    assert response is not None
+    assert not response.fault
+    cluster.ask_master("start_process", WEB)
+    assert len(cluster.run_for(3)) == 1
+
+
+def test_restored_rules_do_not_start_a_program_that_was_running_on_a_lost_host() -> None:
+    cluster = ManagedCluster({}, plain=(WEB,))
+    cluster.report_states(WEB, "beta", ProcessState.STARTING, ProcessState.RUNNING)
+    cluster.run_for(2)
+    cluster.lose("beta")
+    cluster.books["1"] = FixedRules(
+        {WEB: ProcessRule(start_sequence=1)}, {"shop": ApplicationRule(1)}
+    )
+    assert restore(cluster, rules=RulesRecord(OLD_NS, digest="1"), desired=(start(WEB),)) == []
+    response = cluster.response(99)
+    assert response is not None
+    assert "beta" in response.text

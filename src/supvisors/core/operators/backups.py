@@ -346,7 +346,9 @@ class Backups:
         for name in sorted(self._hosts_after(plan).difference(plan.absent, plan.fenced)):
             host = self._slots.hosts.get(name)
             state = host.state if host is not None else HostState.LATE
-            is_gone = state in (HostState.LOST, HostState.SHUT_DOWN) and self._is_known(name)
+            # New rules can manage a program of which the table has no run on a lost host.
+            is_recorded = state is HostState.LOST and plan.rules is None
+            is_gone = (is_recorded or state is HostState.SHUT_DOWN) and self._is_known(name)
             is_fenced = coordinator.membership.fences.is_fenced(name)
             is_given_up = is_fenced or coordinator.absences.is_absent(name)
             if state is not HostState.REPORTING and not is_gone and not is_given_up:
@@ -420,20 +422,22 @@ class Backups:
             plan.add(replace(blank, start=start))
             plan.skipped.append(f"the stop of {name}: it was started again since")
             after = replace(after, start=start)
-        is_active = any(run.phase in ACTIVE_PHASES for run in runs)
-        if after.start.timestamp <= before.start.timestamp or (is_active and not before.is_stopped):
+        if after.start.timestamp <= before.start.timestamp:
             return
+        is_active = any(run.phase in ACTIVE_PHASES for run in runs)  # perhaps on a lost host
         assignment = self._slots.assignment(slot_key(namespec, replica))
-        if before.is_stopped or _was_stopped(assignment, runs):
+        if before.is_stopped or (not is_active and _was_stopped(assignment, runs)):
             stop = before.stop if before.is_stopped else Cause(0, CauseKind.STOP, subject=namespec)
             plan.add(replace(blank, stop=replace(stop, timestamp=after.start.timestamp + 1)))
             plan.skipped.append(f"the start of {name}: it was stopped since")
-        elif assignment is not None and assignment.run.phase is Phase.COMPLETED:
-            run = replace(
-                assignment.run,
-                generation=max(assignment.run.generation, after.start.timestamp),
-                ended_at=max(assignment.run.ended_at, after.start.timestamp),
-            )
+        elif assignment is not None and assignment.run.phase not in ACTIVE_PHASES:
+            # The end came after the backup, even if the clock that dated the start was ahead.
+            run = assignment.run
+            if run.phase is Phase.COMPLETED:
+                run = replace(run, generation=max(run.generation, after.start.timestamp))
+            elif run.ended_at < before.start.timestamp:
+                return  # an operator has started it again
+            run = replace(run, ended_at=max(run.ended_at, after.start.timestamp))
             plan.assignments.append(replace(assignment, run=run))
 
     def _after(
