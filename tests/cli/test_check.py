@@ -262,6 +262,19 @@ def test_notes_missing_keys_only_when_there_are_several_hosts(beta: str, tmp_pat
     assert [str(each.severity) for each in matching] == (["info"] if beta else [])
 
 
+@pytest.mark.parametrize(
+    ("hosts", "options", "is_noted"),
+    [(1, "", False), (2, "", True), (3, "", False), (3, "directors = alpha, beta", True)],
+)
+def test_notes_that_two_hosts_need_a_witness(
+    hosts: int, options: str, is_noted: bool, tmp_path: Path
+) -> None:
+    entries = ("<alpha>127.0.0.1", "<beta>127.0.0.1:7001", "<gamma>127.0.0.1:7011")[:hosts]
+    conf = write(tmp_path, f"{BASE}[supvisors]\naddress_list = {', '.join(entries)}\n{options}\n")
+    notes = [each for each in examine(read(str(conf))).findings if "witness" in str(each.problem)]
+    assert [str(each.severity) for each in notes] == ["info"] * is_noted
+
+
 def test_notes_that_any_host_can_control_programs_without_directors(tmp_path: Path) -> None:
     for more, count in (("", 1), ("directors = alpha\n", 0)):
         text = f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\n{more}"

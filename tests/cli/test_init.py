@@ -45,7 +45,13 @@ def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path:
     assert done.returncode == 0, done.stderr
     assert conf.read_text() == PLAIN + INCLUDE
     assert "[supvisors]" in (tmp_path / "conf.d/supvisors.conf").read_text()
-    for fact in ("my--app", "supvisors-rules.xml", "supvisors-example.conf", "cluster invite"):
+    for fact in (
+        "my--app",
+        "supvisors-rules.xml",
+        "supvisors-example.conf",
+        "cluster invite",
+        "witness",
+    ):
         assert fact in done.stdout.rpartition("\n\n")[2]
     target = key_target_of(str(conf))
     assert (target.settings.local.name, target.store.has_own()) == ("first", True)

@@ -80,11 +80,13 @@ class Cluster(StarWorld):
         """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
         return self.command(at, "replace_address", self.original.address)
 
-    def command(self, at: str, action: RequestAction, name: str, wait_s: float = 1.0) -> str:
+    def command(
+        self, at: str, action: RequestAction, name: str, wait_s: float = 1.0, *, waits: bool = False
+    ) -> str:
         """Run a command about one host; return the error, or '' if it succeeded."""
         request = Request(action, (name,))
         agent_of(self.hosts[at]).handle_input(
-            MasterRequest(len(self._responses), request, wait=False)
+            MasterRequest(len(self._responses), request, wait=waits)
         )
         self.wait(wait_s)
         return self._responses[-1].text if self._responses[-1].fault else ""

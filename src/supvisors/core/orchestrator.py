@@ -446,6 +446,8 @@ class Orchestrator:
         self._coordinator.changed = NO_ADDRESSES
         if is_tick and (self._led_epoch is not None or self.reconciler.has_slots):
             changed |= self._hosts.in_transition
+            if (master := self._leadership.master) is not None:  # see `Host.cut_from`
+                changed |= master.report.unreachable & self._coordinator.membership.usable
         if self._leadership.followed_vote != self._epoch or len(self._hosts.by_name) != len(
             addresses
         ):

@@ -310,6 +310,7 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
         invite += f" -c {shlex.quote(setup.file)}"
     if step:
         print(f"Next, {step}")
-    print(f"{'Then' if step else 'Next'}, add each further host. Safe failover needs three in all:")
+    print("Two hosts can run a program twice. They need a third as a witness, without programs.")
+    print(f"{'Then' if step else 'Next'}, add each further host:")
     example_option = " --example" if example else ""
     print(f"    {invite} | ssh HOST supvisors cluster join -{example_option} --reload")

@@ -106,6 +106,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
         infos += [
             *_unrestricted_cluster_note(reading, settings),
             *_large_cluster_note(reading, settings),
+            *_witness_note(reading, settings),
         ]
         if settings is not None and section.rules is not None:
             gaps = failover_gaps(reading, settings, section.rules)
@@ -301,6 +302,20 @@ def _large_cluster_note(reading: ParsedConf, settings: Settings | None) -> Itera
             "For a larger cluster, set directors to the hosts that can become master. Then set "
             "cluster = star, or set cluster to the URLs of NATS servers; see "
             "docs/large-clusters.md",
+        )
+
+
+def _witness_note(reading: ParsedConf, settings: Settings | None) -> Iterator[ConfigProblem]:
+    if settings is None or settings.servers or settings.core:  # `core` has its own warning
+        return
+    if len(settings.directors or settings.addresses) == 2:
+        yield problem_at(
+            reading,
+            SECTION,
+            "directors" if settings.directors else "address_list",
+            "only two hosts can become master, so a network failure or the loss of one host leaves "
+            "no majority, and the guarantees do not apply",
+            "Add a third such host as a witness. It needs no programs; see docs/applications.md",
         )
 
 

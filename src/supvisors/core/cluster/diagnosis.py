@@ -113,7 +113,6 @@ def why_no_master(coordinator: Coordinator) -> str:
     if coordinator.own_name.is_suspended:
         return next(coordinator.own_name.warnings())
     membership = coordinator.membership
-    directors = coordinator.directors
     lease = coordinator.lease
     if membership.is_nats_down:
         return (
@@ -128,16 +127,8 @@ def why_no_master(coordinator: Coordinator) -> str:
             "then run 'supervisorctl restart supvisors'. If those hosts are gone for good, run "
             "'supvisors cluster recover'"
         )
-    if directors.is_member and membership.usable:
-        return (
-            "no master: none of the reachable directors (hosts that can become master) is the "
-            "master. Hint: run 'supvisors status' on one of them to see why"
-        )
-    if directors.is_member:
-        return (
-            f"no master: this host cannot reach any of the directors ({directors.names_text}), the "
-            "hosts that can become master. Hint: check those hosts and the network"
-        )
+    if coordinator.directors.is_member:
+        return _why_member_has_no_master(coordinator)
     if lease is not None and lease.seen is not None and lease.excludes_us:
         return (
             "no master: this host's 'directors' option names it as a director, but the cluster's "
@@ -159,6 +150,23 @@ def why_no_master(coordinator: Coordinator) -> str:
     return (
         "no master: no host holds the master lease. Hint: check that a majority of the NATS "
         "servers are running with JetStream enabled"
+    )
+
+
+def _why_member_has_no_master(coordinator: Coordinator) -> str:
+    membership = coordinator.membership
+    for peer in filter(membership.is_usable, membership.peers):
+        if peer.heartbeat is not None and peer.heartbeat.follows and peer.heartbeat.vote:
+            return coordinator.leadership.why_cut_off(peer.heartbeat.vote.address)
+    if membership.usable:
+        return (
+            "no master: none of the reachable directors (hosts that can become master) is the "
+            "master. Hint: run 'supvisors status' on one of them to see why"
+        )
+    names = coordinator.directors.names_text
+    return (
+        f"no master: this host cannot reach any of the directors ({names}), the "
+        "hosts that can become master. Hint: check those hosts and the network"
     )
 
 

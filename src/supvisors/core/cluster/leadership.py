@@ -356,12 +356,15 @@ class Leadership:
                 "check the network"
             )
         if any(peer.heartbeat is not None and peer.heartbeat.follows for peer in self._addresses):
-            return (
-                f"no master: the other hosts follow {voted} as their master, but this host cannot "
-                "reach it. Hint: check "
-                f"the network to {voted}"
-            )
+            return self.why_cut_off(voted)
         return f"no master: the election is in progress, and this host has voted for {voted}"
+
+    def why_cut_off(self, master: str) -> str:
+        """Return a message for operators about a master that only the other hosts can reach."""
+        return (
+            f"no master: the other hosts follow {master} as their master, but this host cannot "
+            f"reach it. Hint: check the network link between {self._local.name} and {master}"
+        )
 
     def _me(self, has_quorum: bool) -> Voter:
         name = self._local.name

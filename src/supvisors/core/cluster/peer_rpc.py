@@ -262,6 +262,8 @@ class PeerCalls:
                 where = pending.address.name
                 text = f"{where} did not respond within {pending.patience_s} s: "
                 text += "the command may or may not have been executed"
+                if pending.address.liveness.relay is not None:
+                    text += f". Hint: check the network link between {self._local.name} and {where}"
                 self._finish(CallResult(number, "FAILED", text, is_outcome_unknown=True))
             elif self._clock.now >= pending.retry_s and pending.is_void():
                 pending.retry_s = FOREVER_S

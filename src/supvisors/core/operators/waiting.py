@@ -344,6 +344,9 @@ class WaitingRequests:
         if not _is_ending(outcome):
             by = explain.describe(slot.desired.start)
             return f"{slot.namespec} was not stopped, because a later command overrides this: {by}"
+        cluster = self._slots.cluster(may_act=False)
+        if link := explain.broken_link(cluster, (run.address for run in slot.live_runs)):
+            return f"{slot.namespec} has not stopped, because {link}. Hint: repair that link"
         if any(map(self._is_reachable, slot.live_runs)):
             return f"{slot.namespec} did not stop in time on {hosts}. Hint: check the process log"
         return (

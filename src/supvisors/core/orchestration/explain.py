@@ -6,7 +6,7 @@ No decision depends on these texts.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -73,6 +73,7 @@ _ERRORS: Final = "run 'supvisors tail {name} --stderr --address {host}' to see i
 _RETRY: Final = _ERRORS + ", then 'supvisors start {name}'"
 _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
+_SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
 _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
@@ -306,7 +307,9 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         missed=missed_readiness(slot.rule, reported),
         until=_until(slot),
     )
-    return text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+    text = text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+    link = _broken_link_of(cluster, outcome)
+    return f"{text}. Note that {link}" if link else text
 
 
 def _policy(rule: ProcessRule, reason: Reason) -> str:
@@ -365,6 +368,20 @@ def _until(slot: Slot) -> str:
     return f", and waits for {check}" if check else ""
 
 
+def broken_link(cluster: Cluster, hosts: Iterable[str]) -> str:
+    """Return a clause that names a broken link between the master and one of these hosts, or ''."""
+    for host in hosts:
+        if master := cluster.host(host).cut_from:
+            return f"the network link between {host} and the master, {master}, is broken"
+    return ""
+
+
+def _broken_link_of(cluster: Cluster, outcome: Outcome) -> str:
+    hosts = (run.address for run in outcome.slot.live_runs)
+    is_awaited = outcome.status.reason is Reason.HOST_UNREACHABLE
+    return broken_link(cluster, [outcome.status.subject] if is_awaited else hosts)
+
+
 def _caveat(cluster: Cluster, outcome: Outcome) -> str:
     """Return extra sentences if a program that has started has a problem, or ''."""
     if duplicates := _duplicates(outcome):
@@ -414,6 +431,8 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
     slot = outcome.slot
     status = outcome.status
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
+    if status.reason in _SILENT and _broken_link_of(cluster, outcome):
+        text = "repair that link"
     if _is_excluded(cluster, outcome):
         text = _PLACES
     if not text and (run := _unready_run(outcome)) and run.health is HealthState.UNHEALTHY:
@@ -502,8 +521,8 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
         return _why_not_allowed(cluster, slot, host)
     known = cluster.host(host)
     found = obstacle(cluster, slot, host, failed_hosts)
-    if found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
-        return _UNAVAILABLE[known.state]
+    if (link := broken_link(cluster, [host])) or found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
+        return f"gets no commands, because {link}" if link else _UNAVAILABLE[known.state]
     if found is Obstacle.FAILED:
         return f"failed to run it{_start_error(slot, host)}"
     if found is Obstacle.DRAINED:

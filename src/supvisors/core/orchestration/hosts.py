@@ -93,9 +93,12 @@ class Hosts:
             labels=self._labels(address, state),
             is_shutting_down=is_present and address.stream.leaving == "shutdown",
             contact_s=received_s if state is HostState.LOST and received_s != NEVER else None,
+            cut_from=self._cut_from(address),
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
-        self.in_transition = self.in_transition.with_member(address, not is_stable)
+        self.in_transition = self.in_transition.with_member(
+            address, not is_stable or bool(host.cut_from)
+        )
         self._reporting = self._reporting.with_member(address, state is HostState.REPORTING)
         self.by_name[name] = host
         return host != before
@@ -141,6 +144,21 @@ class Hosts:
         if epoch is None or address is self._addresses.local or address.is_orphaned:
             return True
         return address.heartbeat is not None and address.heartbeat.vote == epoch
+
+    def _cut_from(self, address: Address) -> str:
+        """Return the master's name if only its link to a running host is broken, otherwise ''."""
+        vote = self._coordinator.leadership.vote  # a host that is cut off still votes for it
+        master = self._addresses.get(vote.address) if vote is not None else None
+        if master is None or master is address or address.state is not AddressState.RUNNING:
+            return ""
+        ends = (master, address), (address, master)
+        is_cut = any(
+            other.liveness.relay is not None
+            if one is self._addresses.local
+            else other in one.report.unreachable
+            for one, other in ends
+        )
+        return master.name if is_cut else ""
 
     def _labels(self, address: Address, state: HostState) -> tuple[str, ...]:
         """Return the labels that a host publishes or, while it is away, those in the table."""

@@ -56,6 +56,8 @@ class Host:
         labels: its option `labels`. They only explain why it is not among a slot's candidates.
         is_shutting_down: its supervisord is stopping all programs in order to exit.
         contact_s: if it is lost, when its last heartbeat arrived. Otherwise, or if none did, None.
+        cut_from: the master, if the host is alive but its link to the master is broken. It only
+            explains why a command fails.
     """
 
     state: HostState = HostState.LOST
@@ -70,6 +72,7 @@ class Host:
     labels: tuple[str, ...] = ()
     is_shutting_down: bool = False
     contact_s: float | None = None
+    cut_from: str = ""
 
 
 _REMOVED_HOST: Final = Host()
