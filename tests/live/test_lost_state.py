@@ -41,7 +41,9 @@ def wait_together(hosts: Cluster, *names: str) -> None:
     """Wait until these hosts list exactly each other as RUNNING, and follow one master."""
 
     def shown(name: str) -> tuple[str, set[tuple[str, str]]]:
-        found = status(hosts, name) or {"master": "", "addresses": []}
+        found = status(hosts, name)
+        if found is None or found["supvisors"]["statename"] != "OPERATION":
+            return "", set()
         return found["master"], {(a["address_name"], a["statename"]) for a in found["addresses"]}
 
     def is_together() -> bool:
