@@ -258,3 +258,29 @@ def test_rules_from_before_a_host_joined_do_not_replace_those_of_the_cluster(
         wait_together(hosts, "alpha", "beta")
         wait_for(lambda: len(set(hosts.status("beta")["rules"].values())) == 1, hosts.logs)
         assert hosts.status("beta")["rules"] == {"alpha": digest, "beta": digest}
+
+
+def test_majority_that_was_removed_after_a_recovery_starts_nothing(tmp_path: Path) -> None:
+    with joined(tmp_path, "beta", "gamma") as hosts:
+        run_db_on(hosts, "gamma")
+        api = hosts.by_name["alpha"].rpc().supvisors
+        hosts.kill_host("beta", "gamma")
+        wait_for(lambda: "cluster recover" in str(hosts.status("alpha")["warnings"]), hosts.logs)
+        api.recover_quorum()
+        wait_for(lambda: spawns(hosts) == ["alpha", "gamma"], hosts.logs, every_s=EVERY_S)
+        for name in ("beta", "gamma"):
+            api.remove_address(name)
+
+        # The master keeps its links for a moment. Afterwards it only rejects their keys.
+        wait_for(lambda: "peers=0 removed=2" in hosts.by_name["alpha"].agent_log(), hosts.logs)
+
+        def reports_removal(name: str) -> bool:
+            found = status(hosts, name) or {"warnings": [], "addresses": []}
+            states = sorted(each["statename"] for each in found["addresses"])
+            is_settled = states == ["RUNNING", "RUNNING", "SILENT"] and not found["master"]
+            return is_settled and any("was removed" in each for each in found["warnings"])
+
+        for name in ("beta", "gamma"):
+            hosts.by_name[name].launch()
+        wait_for(lambda: all(map(reports_removal, ("beta", "gamma"))), hosts.logs, every_s=EVERY_S)
+        assert spawns(hosts) == ["alpha", "gamma"]

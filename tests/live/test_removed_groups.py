@@ -11,7 +11,7 @@ from supvisors.storage.table_file import TableFile
 from tests.live.harness import wait_for
 from tests.live.managed import managed, programs
 
-pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
+pytestmark = [pytest.mark.slow, pytest.mark.long("live-long"), pytest.mark.timeout(1800)]
 
 GROUP_COUNT = 5000
 BATCH_SIZE = 250
@@ -57,14 +57,14 @@ def test_table_shrinks_after_5000_groups_were_added_and_removed(tmp_path: Path) 
         for first in range(0, GROUP_COUNT, BATCH_SIZE):
             last = first + BATCH_SIZE
             update_beta(range(first, last))
-            wait_for(lambda first=first: has_run(first), hosts.logs, 600, 0.5)  # type: ignore[misc]
+            wait_for(lambda first=first: has_run(first), hosts.logs, 600, 2)  # type: ignore[misc]
             peak_bytes = max(peak_bytes, Path(files[0].path).stat().st_size)
         update_beta(range(0))
         wait_for(
             lambda: max(record_counts()) <= before + 1,
             lambda: str(record_counts()),
             3 * MISSING_S,
-            every_s=1,
+            every_s=5,
         )
         sizes = [Path(file.path).stat().st_size for file in files]
         print(f"{before} records before, {record_counts()} after; {peak_bytes} to {sizes} bytes")

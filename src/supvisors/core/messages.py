@@ -248,6 +248,7 @@ class Heartbeat:
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
         machine: the supervisord that it serves, and where that runs.
         labels: its option `labels`.
+        is_rejected: a director that it cannot reach reports that it was removed from the cluster.
     """
 
     number: int
@@ -287,6 +288,7 @@ class Heartbeat:
     machine: Machine | None = None
     removed: tuple[str, ...] = ()
     labels: tuple[str, ...] = ()
+    is_rejected: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""

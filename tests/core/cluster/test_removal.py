@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.inputs import RemovalReported, SetFence
+from supvisors.core.inputs import RecoverQuorum, RemovalReported, SetFence
 from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD
 from supvisors.core.outputs import CutLink, RosterChanged, RunLocal
@@ -70,6 +70,25 @@ def test_two_removed_hosts_that_return_together_both_report_their_removal() -> N
         cluster.start(name)
         cluster.handle_input(name, RemovalReported("d1"))
     cluster.seconds(5)
+    assert all(reports_removal(cluster, name) for name in removed)
+
+
+def test_majority_that_was_removed_after_a_recovery_does_not_form_a_second_cluster() -> None:
+    cluster = LinkedCluster(*DIRECTORS)
+    removed = ("d2", "d3")
+    for name in removed:
+        cluster.nodes[name].is_up = False
+    cluster.seconds(10)
+    cluster.handle_input("d1", RecoverQuorum())
+    cluster.seconds(10)
+    assert cluster.ask("d1", Request("remove_address", removed)) == ""
+    cluster.seconds(10)
+    for name in removed:
+        cluster.start(name)
+        cluster.handle_input(name, RemovalReported("d1"))
+    for _ in range(30):
+        cluster.seconds(1)
+        assert [cluster.view(name).master for name in removed] == [None, None]
     assert all(reports_removal(cluster, name) for name in removed)
 
 

@@ -60,6 +60,7 @@ class Coordinator:
         lease: the master lease on a director in NATS mode, otherwise None.
         changed: the peers that may have changed since the orchestrator last cleared this set.
         is_starting: see `Heartbeat`. Once false, it stays false.
+        rejected_by: the directors that have reported this host's removal, and are not usable yet.
         table: this agent's copy of the assignment table, maintained by `store`. It is empty on a
             member.
     """
@@ -142,6 +143,7 @@ class Coordinator:
         )
         self.changed = NO_ADDRESSES
         self._addresses = shared.addresses
+        self.rejected_by = NO_ADDRESSES
         self.is_starting = directors.has_members and not directors.is_member
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
@@ -176,8 +178,7 @@ class Coordinator:
         self.store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         has_quorum = self.has_quorum
         self.changed |= changed
-        if not self.directors.is_member and self._is_accepted:
-            self.roster.is_reported_removed = False  # their roster has arrived
+        self._review_removal()
         self.leadership.update_votes(changed & membership.voters)
         self.leadership.update_followed_epochs(changed, membership.voters, membership.usable)
         is_candidate = has_quorum and not self.store.is_departing
@@ -204,14 +205,27 @@ class Coordinator:
             away |= self._local.as_set
         self.store.advance(membership.present, away, is_tick=is_tick)
 
+    def _review_removal(self) -> None:
+        """As a director, decide whether the reports of this host's removal are true."""
+        self.rejected_by = (self.rejected_by & self._addresses.all) - self.membership.usable
+        if self.directors.is_member:
+            return
+        if self._is_accepted:
+            self.roster.is_reported_removed = False  # their roster has arrived
+        elif self.rejected_by:
+            self.roster.is_reported_removed = True
+
     def handle_removal_notice(self, peer: Address, fact: BusInput) -> bool:
         """Record and return whether a message reports that this host was removed."""
         name = self._local.name
         if isinstance(fact, RemovalReported):
             # If other directors accept this host, the sender has missed that it was added again.
-            is_notice = self.directors.includes(peer.name) and not self._is_accepted
+            is_director = self.directors.includes(peer.name)
+            self.rejected_by = self.rejected_by.with_member(peer, is_director)
+            is_notice = is_director and not self._is_accepted
         elif isinstance(fact, HeartbeatReceived) and fact.heartbeat.leads:
             is_notice = name in fact.heartbeat.removed
+            self.rejected_by = self.rejected_by.with_member(peer, is_notice)
             if any(fence.fenced and fence.address == name for fence in fact.heartbeat.fences):
                 # The fence shows that this host was added again.
                 self.roster.is_reported_removed = False
@@ -227,11 +241,16 @@ class Coordinator:
         That requires contact with a director (a host that can become master). A director also needs
         a quorum.
 
-        The quorum is required because a few directors may have been removed together with this
-        host.
+        Other directors may have been removed together with this host, and they can even be a quorum
+        after a forced recovery. Those that are rejected too therefore prove nothing.
         """
-        is_usable = self.membership.usable.intersects(self.membership.directors)
-        return is_usable and (self.directors.is_member or self.has_quorum)
+        usable = self.membership.usable & self.membership.directors
+        if self.directors.is_member:
+            return bool(usable)
+        if self.rejected_by:
+            heartbeats = (peer.heartbeat for peer in self._addresses.of(usable))
+            return self.has_quorum and any(each and not each.is_rejected for each in heartbeats)
+        return bool(usable) and self.has_quorum
 
     def standing(self, name: str) -> Standing:
         """Return a host's status in the cluster: admitted, unconfirmed, fenced or removed.

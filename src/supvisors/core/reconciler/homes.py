@@ -190,7 +190,7 @@ def _choose_for_starts(
 
 
 def _is_sequenced(slot: Slot) -> bool:
-    is_removed = slot.run is not None and not slot.candidates  # its record is never deleted
+    is_removed = slot.run is not None and not slot.candidates  # its record outlasts it
     return slot.rule.start_sequence > 0 and not is_removed
 
 
