@@ -191,6 +191,11 @@ class MemoryTransport:
         """An error message for each peer whose latest message had an incompatible bus version."""
         return self._session.version_errors
 
+    @property
+    def snapshot_error(self) -> str:
+        """Why peers cannot accept this host's process snapshot, or '' if they can."""
+        return self._session.snapshot_error
+
     # Sending
 
     def send_heartbeat(self, heartbeat: Heartbeat) -> None:

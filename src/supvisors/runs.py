@@ -103,8 +103,10 @@ class CheckOutcome(StrEnum):
 ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
 #: The phases that only the master infers.
 CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST})
-#: How many programs one host may report.
-REPORTS_MAX: Final = 100_000
+#: How many programs a host of a cluster may have. Each costs every director memory and time.
+PROGRAMS_MAX: Final = 10_000
+#: How many programs one host may report, which includes those removed since its supervisord began.
+REPORTS_MAX: Final = 2 * PROGRAMS_MAX
 #: The longest `self_fence`.
 SELF_FENCE_MAX_S: Final = 3600
 #: A service leaves a host after this many consecutive failures there.

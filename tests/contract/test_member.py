@@ -10,7 +10,14 @@ import pytest
 
 from supvisors.bus.codec import CallEnvelope, HistoryReply, RecordEnvelope, SnapshotReply
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import ProcessChanged
+from supvisors.core.inputs import (
+    GroupAdded,
+    GroupRemoved,
+    GroupsReset,
+    PeerSnapshot,
+    ProcessChanged,
+    ReportsChanged,
+)
 from supvisors.core.messages import (
     Absence,
     Call,
@@ -22,9 +29,9 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.plausibility import WAIT_MAX_S
-from supvisors.core.records import Cause, CauseKind, DesiredState
-from supvisors.model import ExitFacts, ProcessEvent, ProcessState
-from supvisors.runs import SELF_FENCE_MAX_S
+from supvisors.core.records import Cause, CauseKind, DesiredState, Machine
+from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo, ProcessState
+from supvisors.runs import PROGRAMS_MAX, REPORTS_MAX, SELF_FENCE_MAX_S, ProgramReport
 from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
 
@@ -90,6 +97,81 @@ def test_event_with_an_oversized_text_is_rejected(fields: dict[str, Any]) -> Non
     member.send_envelope(RecordEnvelope(BOOT, 1, replace(change, **fields)))
     (reason,) = member.dropped
     assert reason.endswith("too long")
+
+
+@pytest.mark.parametrize("ip", ["..", ":", "1.2.3", "f" * 64, "fe80::1%lo", "256.0.0.1"])
+def test_heartbeat_with_a_malformed_ip_address_is_rejected(ip: str) -> None:
+    member = Member(0)
+    for valid in ("", "10.0.0.1", "fd00::1"):
+        member.heartbeat(machine=Machine("run", valid, 7000))
+    assert not member.dropped
+    member.heartbeat(machine=Machine("run", ip, 7000))
+    assert sum(member.dropped.values()) == 1
+
+
+def invented(count: int) -> tuple[ProcessInfo, ...]:
+    return tuple(ProcessInfo("made", f"p{n}", ProcessState.STOPPED) for n in range(count))
+
+
+def reported(count: int) -> tuple[ProgramReport, ...]:
+    return tuple(ProgramReport(f"made:p{n}") for n in range(count))
+
+
+@pytest.mark.parametrize(
+    "envelope",
+    [
+        lambda: SnapshotReply(1, NAME, BOOT, 0, PeerSnapshot("t", 0, invented(PROGRAMS_MAX + 1))),
+        lambda: RecordEnvelope(BOOT, 1, GroupsReset(NAME, "t", 1, invented(PROGRAMS_MAX + 1))),
+        lambda: RecordEnvelope(BOOT, 1, GroupsReset(NAME, "t", 1, (), reported(REPORTS_MAX + 1))),
+        lambda: RecordEnvelope(
+            BOOT, 1, GroupAdded(NAME, "t", 1, "made", invented(PROGRAMS_MAX + 1))
+        ),
+    ],
+    ids=["snapshot", "reload", "reports", "added group"],
+)
+def test_list_with_too_many_programs_is_rejected(envelope: Callable[[], Any]) -> None:
+    member = Member(0)
+    member.send_envelope(envelope())
+    (reason,) = member.dropped
+    assert reason.startswith("invalid value")
+
+
+_ONE_MORE = ProcessInfo("one", "more", ProcessState.STOPPED)
+_ITS_REPORT = ProgramReport("one:more")
+
+
+@pytest.mark.parametrize(
+    ("is_about_reports", "make_record"),
+    [
+        (False, lambda *at: ProcessChanged(*at, 0, "one", "more", ProcessState.STOPPED)),  # type: ignore[call-arg]
+        (False, lambda *at: GroupAdded(*at, "one", (_ONE_MORE,))),  # type: ignore[call-arg]
+        (True, lambda *at: ReportsChanged(*at, (_ITS_REPORT,))),  # type: ignore[call-arg]
+        (True, lambda *at: GroupRemoved(*at, "one", (_ITS_REPORT,))),  # type: ignore[call-arg]
+    ],
+    ids=["event", "added group", "report", "removed group"],
+)
+def test_member_at_the_limit_cannot_add_a_program(
+    is_about_reports: bool, make_record: Callable[..., Any]
+) -> None:
+    member = Member(0)
+    tap = member.cluster.taps[NAME]
+    full = PeerSnapshot(tap.boot, tap.seq, invented(PROGRAMS_MAX))
+    if is_about_reports:
+        full = replace(full, processes=(), reports=reported(REPORTS_MAX))
+    member.send_envelope(SnapshotReply(1, NAME, BOOT, 0, full))
+    core = member.cluster.core
+    known = core.peer_list(NAME)
+    assert known is not None
+    assert (len(known.processes), known.reports) == (len(full.processes), full.reports)
+
+    member.send_envelope(RecordEnvelope(BOOT, 1, make_record(NAME, tap.boot, tap.next())))
+    assert not core.infos("one:more")
+    assert core.peer_list(NAME) is None, "an incomplete list must not count as current"
+
+    member.heartbeat()
+    smaller = PeerSnapshot(tap.boot, tap.seq, (_ONE_MORE,))
+    member.send_envelope(SnapshotReply(2, NAME, BOOT, 1, smaller))
+    assert core.infos("one:more")
 
 
 def test_desired_state_with_a_far_future_timestamp_is_rejected() -> None:

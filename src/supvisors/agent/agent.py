@@ -42,6 +42,7 @@ from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
 from supvisors.bus import ResponseCallback
 from supvisors.bus.engine import EventStore
+from supvisors.bus.validation import is_valid_saved_report
 from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
 from supvisors.core.inputs import (
@@ -272,6 +273,7 @@ class Agent:
                 started,
                 roster=self._config.roster,
                 table=table,
+                reports=tuple(filter(is_valid_saved_report, started.reports)),
                 rules=self._rules.stored,
                 directors=self._config.saved_directors,
                 missing_hosts=self._config.missing_hosts,
@@ -496,7 +498,7 @@ class Agent:
             *self._guard.warnings(),
             *self._role_warnings(),
             *self._log.warnings(),
-            *self._peers.engine.shared_warnings(),
+            *self._peers.host_warnings(),
             *self._router.host_warnings(),
             *self._control_socket.warnings,
             *self._link.warnings,

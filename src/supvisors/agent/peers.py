@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from typing import Final
 
 from supvisors.agent.liveness_monitor import LivenessMonitor
@@ -169,6 +170,16 @@ class PeerBus:
         """Update the count of dropped messages, and run the transport's periodic work."""
         self._dropped.update(self._bus.counts)
         self.engine.poll()
+
+    def host_warnings(self) -> Iterator[str]:
+        """Yield the warnings about this host's connections that all hosts should show."""
+        yield from self.engine.shared_warnings()
+        if error := self._bus.snapshot_error:
+            yield (
+                f"the cluster cannot see or control the programs of {self._address}, because "
+                f"{error}. Hint: change or remove programs in that host's Supervisor "
+                "configuration, then restart its supervisord"
+            )
 
     def warnings(self, view: ClusterView) -> list[str]:
         """Return the warnings about the connections to other hosts."""

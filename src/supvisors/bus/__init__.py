@@ -160,6 +160,10 @@ class Bus(Protocol):
         """An error message for each peer whose latest message had an incompatible bus version."""
 
     @property
+    def snapshot_error(self) -> str:
+        """Why peers cannot accept this host's process snapshot, or '' if they can."""
+
+    @property
     def bytes_max(self) -> int:
         """The size limit of a heartbeat or record. Longer ones are dropped and counted."""
 

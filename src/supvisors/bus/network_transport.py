@@ -1,6 +1,6 @@
 """The sending and receiving logic that the ZeroMQ and NATS transports share.
 
-No message from a peer can crash the agent. Dropped messages are logged at the 1st, 10th, 100th
+An error in handling a message is only logged. Dropped messages are logged at the 1st, 10th, 100th
 occurrence, and so on.
 """
 
@@ -100,6 +100,11 @@ class NetworkTransport(ABC):
     def version_errors(self) -> Mapping[str, str]:
         """An error message for each peer whose latest message had an incompatible bus version."""
         return self._session.version_errors
+
+    @property
+    def snapshot_error(self) -> str:
+        """Why peers cannot accept this host's process snapshot, or '' if they can."""
+        return self._session.snapshot_error
 
     @property
     def bytes_max(self) -> int:

@@ -44,6 +44,7 @@ from supvisors.bus.heartbeat_cache import HeartbeatCache
 from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
 from supvisors.bus.table_channel import TableChannel
 from supvisors.bus.token_bucket import TokenBucket
+from supvisors.bus.validation import InvalidValueError, check_host_programs, check_record
 from supvisors.core.inputs import (
     BusInput,
     CallReceived,
@@ -140,6 +141,8 @@ class BusSession:
         self._requests: dict[int, tuple[str, ResponseCallback]] = {}
         self._counts: dict[tuple[str, str], int] = {}
         self._version_errors: dict[str, str] = {}
+        #: Why this host's own snapshot was invalid when a peer last requested it, or ''.
+        self.snapshot_error = ""
 
     # Dropped messages
 
@@ -419,6 +422,11 @@ class BusSession:
         records = source.after(request.boot, request.after)
         if records is None:
             return None
+        try:
+            for record in records if source is self._outbox else ():
+                check_record(record)
+        except InvalidValueError:  # the peer would request it for ever, so send a snapshot
+            return None
         return RecordsReply(request.number, request.address, request.boot, request.after, records)
 
     def _snapshot_for(self, request: StreamRequest) -> SnapshotReply | None:
@@ -433,6 +441,13 @@ class BusSession:
         peer_list = self._snapshots(request.address, request.had)
         if peer_list is None:
             return None
+        if request.address == self.address and not (request.had and request.had.member):
+            try:
+                check_host_programs(peer_list)
+            except InvalidValueError as error:
+                self.snapshot_error = str(error)
+                return None
+            self.snapshot_error = ""
         return SnapshotReply(request.number, request.address, boot, seq, peer_list)
 
     # Peers

@@ -71,11 +71,13 @@ from supvisors.runs import (
     ACTIVE_PHASES,
     CONCLUDED_PHASES,
     HOST_FAILURES_MAX,
+    PROGRAMS_MAX,
     REPORTS_MAX,
     SELF_FENCE_MAX_S,
     ProgramReport,
     Run,
 )
+from supvisors.storage.table_format import has_valid_ip
 
 NUMBER_MAX: Final = 2**63 - 1
 #: The limits of the event interface (wire/README.md). A client rejects a whole snapshot or page if
@@ -91,8 +93,8 @@ PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
 _ADDRESS_SET: Final = re.compile(r"[0-9]{1,5}(,[0-9]{1,5}){0,7}|x[0-9a-f]{1,25000}")
 #: An address or host name, as `config/addresslist.py` accepts it.
 ADDRESS_NAME: Final = re.compile(r"\w[\w.-]{0,252}|[0-9a-f:.]*:[0-9a-f:.]{1,43}")
-#: An IP address or a MAC address, or '' for none.
-_NETWORK_ADDRESS: Final = re.compile(r"[0-9a-f:.]{0,64}")
+#: A MAC address, or '' for none. A tunnel has an IP address in its place.
+_MAC_ADDRESS: Final = re.compile(r"[0-9a-f:.]{0,64}")
 #: The highest `internal_port`, because the liveness probe listens four ports above it.
 PORT_MAX: Final = 65_531
 #: By action, how many processes, applications or addresses a request names; -1 for one or more.
@@ -230,9 +232,7 @@ def _check_labels(labels: tuple[str, ...]) -> None:
 def _check_machine(machine: Machine) -> None:
     check_names("the ID of a supervisord", machine.run)
     check_range(machine.port, maximum=PORT_MAX)
-    if not _NETWORK_ADDRESS.fullmatch(machine.ip) or not _NETWORK_ADDRESS.fullmatch(
-        machine.hardware
-    ):
+    if not has_valid_ip(machine) or not _MAC_ADDRESS.fullmatch(machine.hardware):
         raise InvalidValueError("the IP address or MAC address of a machine is invalid")
 
 
@@ -367,15 +367,12 @@ def check_hosts(hosts: HostSets | None) -> None:
 
 def check_snapshot(peer_list: PeerSnapshot) -> None:
     """Raise `InvalidValueError` if a peer's list of process states has an invalid value."""
+    check_host_programs(peer_list)
     check_range(peer_list.tap_seq, peer_list.tap_number, maximum=PUBLISHED_MAX)
     check_hosts(peer_list.left_out)
     for entry in peer_list.roster:
         _check_entry(entry)
-    _check_processes(peer_list.processes)
-    _check_reports(peer_list.reports)
     check_range(peer_list.reports_seq, maximum=PUBLISHED_MAX)
-    for change in peer_list.recent:
-        check_record(change)
     check_range(peer_list.timestamp)
     if peer_list.rules is not None:
         _check_table_record(peer_list.rules)
@@ -387,6 +384,31 @@ def check_snapshot(peer_list: PeerSnapshot) -> None:
     records: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.desired)
     for record in records:
         check_record(record)
+
+
+def check_host_programs(peer_list: PeerSnapshot) -> None:
+    """Validate the parts of a snapshot that come from the supervisord of its host."""
+    check_process_list(peer_list.processes)
+    _check_reports(peer_list.reports)
+    check_range(len(peer_list.recent), maximum=PROGRAMS_MAX)
+    for change in peer_list.recent:
+        check_record(change)
+
+
+def check_process_list(processes: Sequence[ProcessInfo]) -> None:
+    """Validate the number and the values of the processes that one host reports."""
+    if len(processes) > PROGRAMS_MAX:
+        raise InvalidValueError(f"the host has more than {PROGRAMS_MAX} processes")
+    _check_processes(processes)
+
+
+def is_valid_saved_report(report: HostLost) -> bool:
+    """Return whether a host's process list from `state_dir` would be accepted from that host."""
+    try:
+        check_process_list(report.processes)
+    except InvalidValueError:
+        return False
+    return True
 
 
 def check_record(record: StreamRecord) -> None:
@@ -532,12 +554,12 @@ def _check_tap_record(record: TapRecord) -> None:
             _check_reports(reports)
         case GroupAdded(group=group, processes=processes):
             check_process_names("a group name", group)
-            _check_processes(processes)
+            check_process_list(processes)
         case GroupRemoved(group=group):
             check_process_names("a group name", group)
             _check_reports(record.reports)
         case GroupsReset(processes=processes):
-            _check_processes(processes)
+            check_process_list(processes)
             _check_reports(record.reports)
             check_range(record.reports_seq, maximum=PUBLISHED_MAX)
 
@@ -549,7 +571,7 @@ def _check_namespec(namespec: str) -> None:
 
 def _check_reports(reports: Sequence[ProgramReport]) -> None:
     if len(reports) > REPORTS_MAX:
-        raise InvalidValueError(f"a host reports more than {REPORTS_MAX} programs")
+        raise InvalidValueError(f"the host has run more than {REPORTS_MAX} different processes")
     for report in reports:
         _check_namespec(report.namespec)
         check_range(report.highest_run_id)
@@ -573,16 +595,19 @@ def _check_run(run: Run) -> None:
 
 def _check_processes(processes: Iterable[ProcessInfo]) -> None:
     for process in processes:
-        check_range(process.event_ns)
-        check_range(process.restarts, maximum=PUBLISHED_MAX)
-        check_range(process.pid, maximum=CODE_MAX)
-        timing = process.timing
-        check_range(timing.startsecs, timing.startretries, timing.stopwaitsecs)
-        check_range(process.index or 0)
-        check_process_names("a group or process name", process.group, process.name)
-        check_texts(process.cause)
-        _check_expected(process.state, process.expected)
-        _check_exit(process.exit)
+        try:
+            check_range(process.event_ns)
+            check_range(process.restarts, maximum=PUBLISHED_MAX)
+            check_range(process.pid, maximum=CODE_MAX)
+            timing = process.timing
+            check_range(timing.startsecs, timing.startretries, timing.stopwaitsecs)
+            check_range(process.index or 0)
+            check_process_names("a group or process name", process.group, process.name)
+            check_texts(process.cause)
+            _check_expected(process.state, process.expected)
+            _check_exit(process.exit)
+        except InvalidValueError as error:
+            raise InvalidValueError(f"{error} in the process {process.namespec[:80]!r}") from None
 
 
 def _check_expected(state: ProcessState, expected: bool) -> None:

@@ -5,8 +5,10 @@ The bytes are JSON, compressed because the records of a large table repeat each 
 
 from __future__ import annotations
 
+import ipaddress
 import zlib
 from collections import defaultdict
+from dataclasses import replace
 from typing import Any, Final, TypeVar, get_args
 
 import msgspec
@@ -23,7 +25,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.records import TableRecord
+from supvisors.core.records import HostRecord, Machine, TableRecord
 
 #: The longest JSON that is accepted, which is enough for about 400,000 records.
 JSON_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -123,7 +125,27 @@ def _batch_of(form: _Batch) -> Batch:
         groups = [_DECODERS[name].decode(group) for name, group in form.records.items()]
     except (KeyError, msgspec.MsgspecError, UnicodeError, RecursionError):
         raise TableFormatError("a record is invalid or of an unknown type") from None
-    return Batch(form.base, form.version, tuple(record for group in groups for record in group))
+    records = (_repaired(record) for group in groups for record in group)
+    return Batch(form.base, form.version, tuple(records))
+
+
+def has_valid_ip(machine: Machine) -> bool:
+    """Return whether a machine's `ip` is '' or an IP address without a zone."""
+    try:
+        ipaddress.ip_address(machine.ip or "::")
+    except ValueError:
+        return False
+    return "%" not in machine.ip
+
+
+def _repaired(record: TableRecord) -> TableRecord:
+    """Return a record without a machine whose IP address is invalid, as version 1.0 could store.
+
+    Rejecting the record instead would discard the whole table, on every director.
+    """
+    if isinstance(record, HostRecord) and record.machine and not has_valid_ip(record.machine):
+        return replace(record, machine=None)
+    return record
 
 
 def _pack(form: msgspec.Struct) -> bytes:

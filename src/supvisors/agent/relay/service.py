@@ -2,8 +2,8 @@
 
 Every member has the permissions of the role `watch`. Only the members in the option `consoles` may
 change the cluster or read program output, and a command that was delayed is rejected. The requests
-of a removed or fenced member are not served. Throttles ensure that no member can use up the agent's
-CPU time or starve the other members.
+of a removed or fenced member are not served. Throttles limit the share of the agent's CPU time that
+these requests use.
 """
 
 from __future__ import annotations

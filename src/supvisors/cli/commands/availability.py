@@ -42,12 +42,12 @@ def availability(
     data only while its HTTP server runs. Durations are shown as hours, minutes and seconds.
     """
     supervisord = server.find_server(conf)
-    names = names or [
+    listed = names or [
         each["application_name"]
         for each in server.call_rpc(supervisord, "get_all_applications_info")
         if each["application_name"] not in OWN_GROUPS
     ]
-    found = [server.call_rpc(supervisord, "get_availability", name) for name in names]
+    found = server.call_for_each(supervisord, "get_availability", listed, is_strict=bool(names))
     with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))

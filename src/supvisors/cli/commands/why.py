@@ -58,7 +58,7 @@ def why(
         _why_briefly(name, as_json, conf)
         return
     with connected(conf, programs=[name]) as supervisord:
-        reports = [server.call_rpc(supervisord, "why", each) for each in expand(supervisord, name)]
+        reports = server.call_for_each(supervisord, "why", expand(supervisord, name))
     with suppress_broken_pipe():
         for number, found in enumerate(reports):
             if as_json:

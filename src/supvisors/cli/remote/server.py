@@ -6,7 +6,7 @@ error, and a configuration that cannot be parsed is reported with the line at fa
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from supvisors.cli.errors import print_error
@@ -40,6 +40,27 @@ def call_rpc(
         CommandError: the call failed or timed out.
     """
     return supervisord.call(server, method, *params, timeout_s=timeout_s, warn=warn)
+
+
+def call_for_each(
+    server: Server, method: str, names: Sequence[str], *, is_strict: bool = False
+) -> list[Any]:
+    """Call a query for each name that the agent has listed, and return the results.
+
+    A name that it does not find, such as one that XML-RPC has altered, only causes a warning.
+
+    Raises:
+        CommandError: a call failed, no name was found, or one was not found and `is_strict` is set.
+    """
+    found = []
+    for name in names:
+        try:
+            found.append(call_rpc(server, method, name))
+        except CommandError as error:
+            if is_strict or error.fault != "BAD_NAME" or (name == names[-1] and not found):
+                raise
+            print_error(str(error))
+    return found
 
 
 def find_server(conf: str | None) -> Server:

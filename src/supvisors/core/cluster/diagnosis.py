@@ -89,6 +89,7 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
         elif not peer.is_orphaned:  # reported with the processes
             found = _about_missing(peer, membership, absences, now)
             yield from map(_abandoned, found) if peer.liveness.is_abandoned else found
+        yield from map(Finding, _reported_by(peer))
     for name, why_not in coordinator.enrolment.rejected.items():
         yield Finding(f"{name} has a NATS credential but cannot join the cluster: {why_not}")
     for name, count in sorted(membership.dropped.items()):
@@ -106,6 +107,13 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
                 f"{count} messages from {name} were dropped because that host is isolated or is "
                 "not in address_list"
             )
+
+
+def _reported_by(peer: Address) -> Iterator[str]:
+    """Yield a peer's own warnings, which for a CHECKING host may explain why it cannot join."""
+    if peer.state in (AddressState.RUNNING, AddressState.CHECKING) and peer.heartbeat is not None:
+        for warning in peer.heartbeat.warnings[:WARNINGS_MAX]:
+            yield f"at {peer.name}: {warning[:WARNING_LENGTH_MAX]}"
 
 
 def why_no_master(coordinator: Coordinator) -> str:
@@ -227,8 +235,6 @@ def _about_running(
         )
     if peer.heartbeat is not None:
         yield from _differences(peer.name, peer.heartbeat.digests, digests)
-        for warning in peer.heartbeat.warnings[:WARNINGS_MAX]:
-            yield f"at {peer.name}: {warning[:WARNING_LENGTH_MAX]}"
         for fence in peer.heartbeat.fences:
             if fence.fenced and fence.address in running:
                 yield (

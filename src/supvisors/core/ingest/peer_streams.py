@@ -52,6 +52,7 @@ class PeerStreams:
     ) -> None:
         self._membership = coordinator.membership
         self._changes = changes
+        self._processes = shared.processes
         self._reports = shared.reports
         self._losses = coordinator.losses
         self._desired = desired
@@ -265,6 +266,12 @@ class PeerStreams:
 
     def _record(self, peer: Address, record: TapRecord) -> None:
         if record.seq <= peer.stream.seq:  # covered by the snapshot
+            return
+        if not self._processes.has_room_for(peer, record):
+            # Skipping only this record could hide a running copy. A new snapshot either fits or is
+            # rejected, and until one arrives the host is treated like a host without an agent.
+            self._outbox.note("a host has too many programs", ("address", peer.name), level="warn")
+            peer.stream.invalidate()
             return
         peer.stream.seq = record.seq
         self._reports.apply(peer, record)

@@ -16,7 +16,13 @@ from functools import lru_cache
 from itertools import chain
 from operator import attrgetter
 
-from supvisors.core.inputs import ProcessChanged
+from supvisors.core.inputs import (
+    GroupAdded,
+    GroupRemoved,
+    ProcessChanged,
+    ReportsChanged,
+    TapRecord,
+)
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state import crash_loop
 from supvisors.core.state.address import Address
@@ -40,6 +46,7 @@ from supvisors.model import (
     ProcessStatus,
     Timing,
 )
+from supvisors.runs import PROGRAMS_MAX, REPORTS_MAX, ProgramReport
 
 
 class ChangeFeed:
@@ -186,6 +193,27 @@ class ProcessTable:
     def applications(self) -> list[str]:
         """The names of all known applications, sorted."""
         return sorted(self._groups)
+
+    def has_room_for(self, address: Address, record: TapRecord) -> bool:
+        """Return whether a host would stay within its limits on processes and reports.
+
+        A record that replaces the whole list always fits, because the bus limits its length.
+        """
+        listed: Iterable[ProcessInfo | ProcessChanged] = ()
+        reports: Iterable[ProgramReport] = ()
+        match record:
+            case ProcessChanged(report=report):
+                listed = (record,)
+                reports = (report,) if report else ()
+            case GroupAdded():
+                listed = record.processes
+            case ReportsChanged() | GroupRemoved():
+                reports = record.reports
+        known = self._known[address]
+        reported = self.reports.of_host(address.name)
+        added = sum(self._groups.get(each.group, {}).get(each.name) not in known for each in listed)
+        new = sum(each.namespec not in reported for each in reports)
+        return len(known) + added <= PROGRAMS_MAX and len(reported) + new <= REPORTS_MAX
 
     def change(
         self, address: Address, change: ProcessChanged

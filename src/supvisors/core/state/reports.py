@@ -24,7 +24,7 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.core.state.address import Address
-from supvisors.runs import REPORTS_MAX, ProgramReport
+from supvisors.runs import ProgramReport
 
 _NONE: Final[Mapping[str, ProgramReport]] = MappingProxyType({})
 
@@ -109,8 +109,7 @@ class Reports:
 
     def _put(self, host: str, report: ProgramReport) -> None:
         known = self._by_host.setdefault(host, {})
-        before = known.get(report.namespec)
-        if before == report or (before is None and len(known) >= REPORTS_MAX):
+        if known.get(report.namespec) == report:
             return
         known[report.namespec] = report
         self._by_program.setdefault(report.namespec, {})[host] = report

@@ -206,7 +206,7 @@ def marshallable(value: Any) -> Any:
     if isinstance(value, str):
         return in_xml(value)
     if isinstance(value, dict):
-        return {key: marshallable(item) for key, item in value.items()}
+        return {in_xml(key): marshallable(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [marshallable(item) for item in value]
     if isinstance(value, int) and abs(value) > XMLRPC_INT_MAX:
