@@ -6,6 +6,7 @@ import dataclasses
 import random
 from collections.abc import Callable, Sequence
 from enum import Enum
+from functools import cache
 from types import NoneType, UnionType
 from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
@@ -13,6 +14,7 @@ from supvisors.bus.validation import NUMBER_MAX
 
 #: Boundary values that a hostile peer might try.
 EXTREMES: Final = (0, 1, 2**31, 2**53 - 1, 2**53, NUMBER_MAX - 1, NUMBER_MAX)
+type_hints: Final = cache(get_type_hints)
 
 
 class Anything:
@@ -67,7 +69,7 @@ class Anything:
 
     def _made(self, kind: Any) -> Any:
         """Return a message, or a part of one, with some of its defaults."""
-        hints = get_type_hints(kind)
+        hints = type_hints(kind)
         names = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
         optional = {
             field.name

@@ -13,6 +13,7 @@ from typing import Final
 
 from tests.fuzz.calls import XmlRpc
 from tests.fuzz.clients import Clients
+from tests.fuzz.director import Director, NatsDirector
 from tests.fuzz.envelopes import Envelopes
 from tests.fuzz.journals import Journals
 from tests.fuzz.members import Members
@@ -28,6 +29,8 @@ from tests.fuzz.target import FuzzTarget
 TARGETS: Final[dict[str, tuple[type[FuzzTarget], int]]] = {
     "envelopes": (Envelopes, 3000),
     "members": (Members, 200),
+    "director": (Director, 300),
+    "director-nats": (NatsDirector, 300),
     "nats": (NatsTarget, 1000),
     "tap": (Taps, 100),
     "clients": (Clients, 30),
@@ -60,6 +63,7 @@ def fuzz(name: str, seconds: float, seed: int) -> int:
         try:
             while time.monotonic() < until_s:
                 outcomes[target.try_input()] += 1
+            target.finish()
         except BaseException:
             print(f"{name}, seed {seed}: {target.last_input!r}", file=sys.stderr, flush=True)
             raise

@@ -38,6 +38,9 @@ class FuzzTarget:
         """
         raise NotImplementedError
 
+    def finish(self) -> None:
+        """Make the checks that follow the last input. Any exception is a bug."""
+
     def close(self) -> None:
         """Release all resources."""
 
