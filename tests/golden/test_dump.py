@@ -39,3 +39,11 @@ def test_a_dump_omits_extra_arguments() -> None:
 def test_an_invalid_dump_is_rejected(text: str) -> None:
     with pytest.raises(DumpError, match="Hint:"):
         read_dump(text)
+
+
+@pytest.mark.parametrize("name", ["a\u2028b", "\u202e", "\x85", "\uffff", "\U000e0001"])
+def test_a_dump_escapes_characters_that_are_not_printable(name: str) -> None:
+    dump = Dump(Cluster({name: Host()}), ())
+    text = write_dump(dump)
+    assert text.replace("\n", "").isprintable()
+    assert read_dump(text) == dump
