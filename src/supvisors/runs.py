@@ -105,7 +105,7 @@ ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
 CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST})
 #: How many programs a host of a cluster may have. Each costs every director memory and time.
 PROGRAMS_MAX: Final = 10_000
-#: How many programs one host may report, which includes those removed since its supervisord began.
+#: How many programs one host may report, which includes removed ones.
 REPORTS_MAX: Final = 2 * PROGRAMS_MAX
 #: The longest `self_fence`.
 SELF_FENCE_MAX_S: Final = 3600

@@ -114,7 +114,7 @@ def invented(count: int) -> tuple[ProcessInfo, ...]:
 
 
 def reported(count: int) -> tuple[ProgramReport, ...]:
-    return tuple(ProgramReport(f"made:p{n}") for n in range(count))
+    return tuple(ProgramReport(f"made:p{n}", 1) for n in range(count))
 
 
 @pytest.mark.parametrize(

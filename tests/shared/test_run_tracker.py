@@ -6,7 +6,15 @@ from typing import Any
 
 import pytest
 
-from supvisors.runs import Instruction, Instructions, Phase, Run, RunCommand
+from supvisors.runs import (
+    PROGRAMS_MAX,
+    Instruction,
+    Instructions,
+    Phase,
+    ProgramReport,
+    Run,
+    RunCommand,
+)
 from supvisors.shared.run_tracker import Rejection, RunTracker
 
 WEB = "shop:web"
@@ -134,3 +142,20 @@ def test_a_member_does_not_autostart_a_new_group_that_a_pattern_manages() -> Non
     assert runs.autostart("store_2:new") is Rejection.UNCHECKED
     assert runs.autostart("unmanaged:new") is None
     assert runs.autostart("supvisors_http:supvisors_http") is None
+
+
+def test_only_the_oldest_removed_programs_are_forgotten_and_their_run_ids_are_not_reused() -> None:
+    runs = tracker()
+    names = [f"shop:p{number}" for number in range(PROGRAMS_MAX + 1)]
+    for name in (*names[:2], WEB, *names[2:]):
+        runs.start_manually(name)
+        if name != names[1]:
+            runs.stop_locally(name)
+            runs.gone(name)
+    old_id = last(runs).run_id
+    runs.take_changes()
+    runs.drop_old_reports(exists=lambda name: name == names[0])
+    assert runs.take_changes() == (ProgramReport(WEB), ProgramReport(names[2]))
+    assert len(runs.reports()) == PROGRAMS_MAX
+    assert runs.start_manually(WEB) is None
+    assert last(runs).run_id > old_id

@@ -15,12 +15,14 @@ import math
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import replace
 from enum import Enum, auto
+from itertools import filterfalse, islice
 from typing import Any, Final, Literal
 
 from supvisors.patterns import OWN_GROUPS, Pattern, compile_pattern
 from supvisors.runs import (
     ACTIVE_PHASES,
     HOST_FAILURES_MAX,
+    PROGRAMS_MAX,
     STABLE_S,
     CheckOutcome,
     ExecutionId,
@@ -93,6 +95,8 @@ class RunTracker:
         self._unchecked_patterns: list[Pattern] = []
         self._reports: dict[str, ProgramReport] = {}
         self._changed: dict[str, None] = {}
+        #: The highest run ID of any program whose report was dropped.
+        self._dropped_run_id = 0
         #: The highest generation of any run of each program. It ends all earlier stops.
         self._generations: dict[str, int] = {}
         #: The programs whose last run was stopped locally, and who stopped it.
@@ -145,13 +149,13 @@ class RunTracker:
         if namespec not in self._changed:
             return None
         del self._changed[namespec]
-        return self._reports[namespec]
+        return self.report(namespec)
 
     def take_changes(self) -> tuple[ProgramReport, ...]:
         """Return the last run of each program that has changed, and mark these as published."""
         changed = self._changed
         self._changed = {}
-        return tuple(self._reports[namespec] for namespec in changed)
+        return tuple(map(self.report, changed))
 
     # --- instructions ----------------------------------------------------------------------
 
@@ -627,6 +631,21 @@ class RunTracker:
             self._forget_process(namespec)
             self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
 
+    def drop_old_reports(self, exists: Callable[[str], bool]) -> None:
+        """Forget the oldest removed programs, so that the reports stay within `REPORTS_MAX`.
+
+        `take_changes` returns an empty report for each. Call this when programs are removed.
+        """
+        excess = max(0, len(self._reports) - PROGRAMS_MAX)
+        ended = (
+            name for name, each in self._reports.items() if not (each.run and each.run.is_alive)
+        )
+        for namespec in list(islice(filterfalse(exists, ended), excess)):
+            run_id = self._reports.pop(namespec).highest_run_id
+            self._dropped_run_id = max(self._dropped_run_id, run_id)
+            self._changed[namespec] = None
+            self._forget_local_stop(namespec)
+
     def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
         """Record that supervisord begins to stop all programs, for a shutdown or reload.
 
@@ -713,7 +732,9 @@ class RunTracker:
         return group in self._unchecked_groups or any(matches)
 
     def _local_run(self, namespec: str, origin: Origin, generation: int = 0) -> Run:
-        return Run(self.incarnation, self.report(namespec).highest_run_id + 2, origin, generation)
+        # The master may still have a record of a dropped run, and would ignore a lower ID.
+        highest = self.report(namespec).highest_run_id or self._dropped_run_id
+        return Run(self.incarnation, highest + 2, origin, generation)
 
     def _begin(self, namespec: str, run: Run) -> None:
         self._autostart_handled.add(namespec)

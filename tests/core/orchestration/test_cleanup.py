@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.core.inputs import ReportsChanged
 from supvisors.core.orchestration.cleanup import MISSING_S, PERIOD_S
 from supvisors.core.records import Key
 from supvisors.core.replication import replica
 from supvisors.model import ProcessInfo, ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
+from supvisors.runs import ProgramReport
 from tests.core.executing import ExecutingCluster
 
 HOSTS = ("alpha", "beta", "gamma")
@@ -133,3 +135,14 @@ def test_application_stays_stopped_after_the_host_whose_loss_stopped_it_is_remov
     assert cluster.remove("alpha", "gamma") == ""
     cluster.seconds(LONG_S)
     assert cluster.where(WEB) == []
+
+
+def test_directors_drop_a_report_that_its_host_has_forgotten() -> None:
+    cluster = make_cluster()
+    remove(cluster)
+    tap = cluster.nodes["gamma"].tap
+    forgotten = ReportsChanged("gamma", tap.boot, tap.next(), (ProgramReport(WEB),))
+    cluster.handle_input("gamma", forgotten)
+    snapshot = cluster.nodes["alpha"].core.peer_list("gamma")
+    assert snapshot is not None
+    assert snapshot.reports == ()

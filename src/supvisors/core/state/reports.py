@@ -99,18 +99,22 @@ class Reports:
     def _replace(self, host: str, reports: Iterable[ProgramReport]) -> None:
         latest = {report.namespec: report for report in reports}
         for namespec in [each for each in self.of_host(host) if each not in latest]:
-            del self._by_host[host][namespec]
-            del self._by_program[namespec][host]
-            if not self._by_program[namespec]:
-                del self._by_program[namespec]
-            self._changes[namespec, host] = None
+            self._put(host, ProgramReport(namespec))
         for report in latest.values():
             self._put(host, report)
 
     def _put(self, host: str, report: ProgramReport) -> None:
+        """Store a report. An empty one means that the host has forgotten the program."""
+        namespec = report.namespec
+        empty = ProgramReport(namespec)
         known = self._by_host.setdefault(host, {})
-        if known.get(report.namespec) == report:
+        if known.get(namespec, empty) == report:
             return
-        known[report.namespec] = report
-        self._by_program.setdefault(report.namespec, {})[host] = report
-        self._changes[report.namespec, host] = None
+        self._changes[namespec, host] = None
+        if report != empty:
+            known[namespec] = report
+            self._by_program.setdefault(namespec, {})[host] = report
+            return
+        del known[namespec], self._by_program[namespec][host]
+        if not self._by_program[namespec]:
+            del self._by_program[namespec]

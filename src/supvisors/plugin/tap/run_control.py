@@ -130,6 +130,7 @@ class RunControl:
         self._wakeups = wakeups
         if not is_first:
             self.tracker.reloaded()
+            self.tracker.drop_old_reports(lambda name: bool(self._process(name)))
             for report in self.tracker.take_changes():
                 self._check_gone(report.namespec)
         options = supervisord.options
@@ -225,6 +226,8 @@ class RunControl:
         self.tracker.remove(namespecs, self._caller())
         for namespec in namespecs:
             self._check_gone(namespec)
+        recent = set(namespecs)  # an update is about to add them again
+        self.tracker.drop_old_reports(lambda name: name in recent or bool(self._process(name)))
 
     def _caller(self) -> Hashable:
         """Return an ID for Supervisor's current caller, to recognise the stops of an update.
