@@ -161,7 +161,7 @@ class SelfReport:
             machine=self._coordinator.own_name.machine,
             endpoint=self._endpoint,
             labels=self._labels,
-            is_rejected=bool(self._coordinator.rejected_by),
+            is_rejected=bool(self._roster.rejected_by),
         )
 
     def _update_peer_sets(self, leads: bool) -> None:

@@ -60,7 +60,6 @@ class Coordinator:
         lease: the master lease on a director in NATS mode, otherwise None.
         changed: the peers that may have changed since the orchestrator last cleared this set.
         is_starting: see `Heartbeat`. Once false, it stays false.
-        rejected_by: the directors that have reported this host's removal, and are not usable yet.
         table: this agent's copy of the assignment table, maintained by `store`. It is empty on a
             member.
     """
@@ -143,7 +142,6 @@ class Coordinator:
         )
         self.changed = NO_ADDRESSES
         self._addresses = shared.addresses
-        self.rejected_by = NO_ADDRESSES
         self.is_starting = directors.has_members and not directors.is_member
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
@@ -207,12 +205,12 @@ class Coordinator:
 
     def _review_removal(self) -> None:
         """As a director, decide whether the reports of this host's removal are true."""
-        self.rejected_by = (self.rejected_by & self._addresses.all) - self.membership.usable
+        self.roster.rejected_by &= self._addresses.all - self.membership.usable
         if self.directors.is_member:
             return
         if self._is_accepted:
             self.roster.is_reported_removed = False  # their roster has arrived
-        elif self.rejected_by:
+        elif self.roster.rejected_by:
             self.roster.is_reported_removed = True
 
     def handle_removal_notice(self, peer: Address, fact: BusInput) -> bool:
@@ -221,11 +219,11 @@ class Coordinator:
         if isinstance(fact, RemovalReported):
             # If other directors accept this host, the sender has missed that it was added again.
             is_director = self.directors.includes(peer.name)
-            self.rejected_by = self.rejected_by.with_member(peer, is_director)
+            self.roster.rejected_by = self.roster.rejected_by.with_member(peer, is_director)
             is_notice = is_director and not self._is_accepted
         elif isinstance(fact, HeartbeatReceived) and fact.heartbeat.leads:
             is_notice = name in fact.heartbeat.removed
-            self.rejected_by = self.rejected_by.with_member(peer, is_notice)
+            self.roster.rejected_by = self.roster.rejected_by.with_member(peer, is_notice)
             if any(fence.fenced and fence.address == name for fence in fact.heartbeat.fences):
                 # The fence shows that this host was added again.
                 self.roster.is_reported_removed = False
@@ -247,7 +245,7 @@ class Coordinator:
         usable = self.membership.usable & self.membership.directors
         if self.directors.is_member:
             return bool(usable)
-        if self.rejected_by:
+        if self.roster.rejected_by:
             heartbeats = (peer.heartbeat for peer in self._addresses.of(usable))
             return self.has_quorum and any(each and not each.is_rejected for each in heartbeats)
         return bool(usable) and self.has_quorum

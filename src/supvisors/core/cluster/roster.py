@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.messages import FIRST_STAMP, Digests, Heartbeat, RosterEntry
+from supvisors.core.state.address_set import NO_ADDRESSES
 
 #: The maximum number of hosts in a cluster, including removed ones.
 ENTRIES_MAX: Final = 10_000
@@ -36,6 +37,7 @@ class Roster:
         mark: the highest stamp and a checksum, as sent in heartbeats.
         is_reported_removed: a director reports that this host was removed. A removed host cannot
             fetch the roster, and a member never has it.
+        rejected_by: the directors that have reported this host's removal, and are not usable yet.
         missing: see `Started.missing_hosts`. It is empty once a roster has been received.
     """
 
@@ -53,6 +55,7 @@ class Roster:
         self.digests = digests
         self.mark = UNCHANGED
         self.is_reported_removed = False
+        self.rejected_by = NO_ADDRESSES
         self.missing: tuple[str, ...] = ()
         self._is_unlisted = False
 
