@@ -14,6 +14,7 @@ from typing import Final
 from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
+    FAILURES,
     IN_PROGRESS,
     RETRIES,
     Cluster,
@@ -40,6 +41,7 @@ class _Mark(Enum):
     NOT_READY = auto()
     COMPLETED = auto()
     MISSING_REPLICA = auto()
+    FAILED = auto()
     FATAL = auto()
 
 
@@ -67,6 +69,12 @@ class ProgressTracker:
             is_ordered: its cause starts or stops the application as a whole.
         """
         slot = outcome.slot
+        status = outcome.status
+        failed = self._programs.get(slot.namespec, {}).get(_Mark.FAILED, {}).get(slot.replica)
+        if failed and status.state is State.WAITING and status.cause == failed.status.cause:
+            # It waits for something that might help, such as a stop that frees some load. That is
+            # no new start, so it counts as failed until it can start.
+            return
         self.forget(slot.namespec, slot.replica)
         for mark in _marks(outcome, is_ordered):
             marked = self._programs.setdefault(slot.namespec, {})
@@ -137,8 +145,9 @@ class ProgressTracker:
         }
         if not fatal or _Mark.RUNNING in marked:
             self._fatal.discard(name)
-            # Until a start that is due shows, the state from before the failure would reappear.
-            if not (is_current and _Mark.DUE in marked):
+            # The state from before the failure must not reappear while there is no master, or
+            # until a start that is due shows.
+            if _Mark.RUNNING in marked or marked.keys().isdisjoint((_Mark.DUE, _Mark.FATAL)):
                 self._processes.override(name, "")
             return
         first = fatal[min(fatal)]
@@ -171,6 +180,8 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         yield _Mark.NOT_READY
     if is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
+    if status.state in FAILURES:
+        yield _Mark.FAILED
     # After a crash, Supervisor's own state is EXITED, which fits a program that starts again.
     is_paused = status.reason is Reason.BACK_OFF and slot.run and slot.run.phase is Phase.CRASHED
     if not is_paused and (
