@@ -321,6 +321,8 @@ class Agent:
         outputs = self._core.handle(now, input_)
         for output in outputs:
             self._perform(output)
+        if self._core.is_confirmed:
+            self._events.release()
         if self._core.revision != revision:
             self._control_socket.changed()
         if self._checks is not None:

@@ -184,6 +184,7 @@ async def _build(
         probe_secret=liveness.secret,
     )
     events = await open_events(settings, hello, keys, log)
+    events.hold()
 
     def snapshot_for_peer(address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
         snapshot = core.peer_list(address, had)

@@ -407,7 +407,15 @@ class Core:
 
         Only hosts that may be running programs count.
         """
-        return self._member is not None or self._coordinator.is_starting
+        return self._member is not None or self._coordinator.is_starting or not self.is_confirmed
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether clients may receive the statuses of processes and applications.
+
+        Before that, a program on a host that has not reported yet appears as STOPPED.
+        """
+        return self._iteration.is_confirmed
 
     @property
     def rules(self) -> RuleBook:

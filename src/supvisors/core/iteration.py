@@ -7,6 +7,8 @@ of all the steps.
 
 from __future__ import annotations
 
+from typing import Final
+
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.system_state import StateTrigger
 from supvisors.core.ingest.event_sequencer import EventSequencer
@@ -14,10 +16,19 @@ from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.report import SelfReport
 from supvisors.core.shared import Shared
+from supvisors.model import AddressState
+
+#: How long a new agent waits for other hosts and a master before it shows the last known states.
+#: It is independent of `synchro_timeout`, which can be an hour, and covers the default of that.
+CONFIRM_TIMEOUT_S: Final = 20.0
 
 
 class Iteration:
-    """Runs failure detection, the election, the orchestration and the heartbeat, in this order."""
+    """Runs failure detection, the election, the orchestration and the heartbeat, in this order.
+
+    Attributes:
+        is_confirmed: see `Core.is_confirmed`. Once true, it stays true.
+    """
 
     def __init__(
         self,
@@ -37,6 +48,7 @@ class Iteration:
         self._sequencer = sequencer
         self._tap = tap
         self._report = report
+        self.is_confirmed = False
 
     def finish(self, *, is_tick: bool) -> None:
         """Run failure detection, the election, the orchestration and the heartbeat once.
@@ -53,10 +65,31 @@ class Iteration:
         self._sequencer.retry(is_tick=is_tick)
         self._coordinator.advance(is_tick=is_tick, is_shutting_down=self._tap.leaving == "shutdown")
         self._orchestrate(is_tick)
+        self.is_confirmed = self.is_confirmed or self._confirm()
         self._orchestrator.respond()
         self._coordinator.flush_table()
         if not self._addresses.is_alone:
             self._send_heartbeat(is_tick)
+
+    def _confirm(self) -> bool:
+        """Return whether this agent has received all that it can about the cluster's processes."""
+        coordinator = self._coordinator
+        membership = coordinator.membership
+        unknown = self._addresses.in_state(AddressState.UNKNOWN) & coordinator.losses.unlisted
+        checking = self._addresses.in_state(AddressState.CHECKING) & coordinator.losses.unlisted
+        late_s = self._clock.now - membership.start_s - CONFIRM_TIMEOUT_S
+        if self._addresses.local.stream.boot is None:
+            return False
+        if late_s >= (membership.list_timeout_s if checking else 0.0):
+            self._orchestrator.show_last_known(unknown)
+            return True
+        if unknown or checking or coordinator.detector.unlisted() is not None:
+            return False
+        if coordinator.directors.is_member:  # its clients wait for the statuses of a director
+            return not membership.presumed_alive
+        # Only the master has the lost hosts, the completed jobs and the programs that fit nowhere.
+        needs_master = self._orchestrator.reconciler.has_slots or not self._addresses.is_alone
+        return self._orchestrator.views.is_current or coordinator.lacks_quorum or not needs_master
 
     def _send_heartbeat(self, is_tick: bool) -> None:
         if not is_tick and self._heartbeats.is_waiting(self._clock.now):

@@ -51,7 +51,7 @@ from supvisors.core.records import (
 )
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.address_set import NO_ADDRESSES
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember
 from supvisors.core.state.process import Process
 from supvisors.model import (
@@ -344,6 +344,10 @@ class Orchestrator:
             self.reconciler.mark_program(namespec)
         self._reconcile(strategy)
 
+    def show_last_known(self, hosts: AddressSet) -> None:
+        """Use the saved process states of hosts that have not reported, until they do."""
+        self._hosts.introduce_from_table(hosts)
+
     def stop_orphans(self) -> None:
         """Stop the local processes, because supervisord died while it was stopping them."""
         local = self._shared.addresses.local
@@ -468,7 +472,7 @@ class Orchestrator:
         for namespec in self.slots.take_shifted():
             self.desired.affected.add(namespec)
             self.reconciler.mark_program(namespec)
-        self._hosts.introduce_from_table(changed)
+        self._hosts.introduce_from_table(changed & self._coordinator.losses.unknown)
         if self._has_taken_over and self._table.is_writable:
             self._hosts.write_records(examined)
 

@@ -22,6 +22,7 @@ from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
 from supvisors.model import AddressState, AddressStatus
 from supvisors.publisher import ClientAuth, EventPort, Port, Publisher
+from supvisors.publisher.held_statuses import HeldStatuses
 from supvisors.publisher.publisher import ReplaySource
 from supvisors.publisher.zmtp import Violation
 from supvisors.system.clock import wall_clock_ms
@@ -77,6 +78,7 @@ class EventService:
         self._publisher = Publisher(ports, self._journal)
         self.restore = self._publisher.restore
         self._relay: RelaySource | None = None
+        self._held: HeldStatuses | None = None
         self._has_lost_address = False
         self._is_drain_scheduled = False
         self._serve_timer: asyncio.TimerHandle | None = None
@@ -122,8 +124,22 @@ class EventService:
         """The ID of this run of the publisher. Clients detect a restart by its change."""
         return self._publisher.stream
 
+    def hold(self) -> None:
+        """Send no snapshot, and no status of a process or application, until `release`."""
+        self._held = HeldStatuses()
+
+    def release(self) -> None:
+        """Publish the latest of the statuses that were held back. Safe to repeat."""
+        if (held := self._held) is not None:
+            self._held = None
+            for output in held.outputs():
+                self.publish_only(output)
+            self.serve_waiting()
+
     def publish(self, output: EventOutput) -> None:
         """Send a status, an event or a removal to the clients; store events in the journal."""
+        if self._held is not None and self._held.add(output):
+            return
         self.availability.track(output)
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
@@ -186,6 +202,8 @@ class EventService:
 
     def publish_only(self, output: EventOutput) -> None:
         """Send a status, an event or a removal to the clients, without storing it."""
+        if self._held is not None and self._held.add(output):
+            return
         self.availability.track(output)
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
@@ -305,7 +323,7 @@ class EventService:
         self._serve_later(self._publisher.due_s)
 
     def _serve_later(self, due_s: float | None) -> None:
-        if self._relay is not None and not self._relay.is_ready:
+        if self._held is not None or (self._relay is not None and not self._relay.is_ready):
             return
         if due_s is not None and self._serve_timer is None:
             self._serve_timer = self._loop.call_at(due_s, self._serve)

@@ -92,6 +92,11 @@ class ClusterMirror:
         """The position of the latest published event of each host."""
         return self._state.marks
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether the published statuses are those of a feed that covers all hosts."""
+        return self._known is None
+
     def last_known(self) -> list[Body]:
         """Return the last published status of every process, application and host.
 

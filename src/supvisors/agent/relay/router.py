@@ -118,6 +118,8 @@ class RelayRouter(Router):
         self, control_socket: ControlSocket, alarms: Alarms, log: Log
     ) -> FeedFollower:
         def on_change() -> None:
+            if self._mirror.is_complete:
+                self._events.release()
             self._events.serve_waiting()
             control_socket.changed()
 

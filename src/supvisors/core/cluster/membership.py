@@ -76,6 +76,7 @@ class Membership(Reachability):
         dropped_s: when the last message was dropped, by sender.
         assembled: every peer is usable, silent or isolated, or the wait has timed out. Once true,
             it stays true.
+        start_s: when this agent started.
         due_s: when `check_timeouts` must be called next, or None.
         list_timeout_s: how long a peer may stay CHECKING after its snapshot was requested.
     """
@@ -107,7 +108,7 @@ class Membership(Reachability):
         self.leaving = NO_ADDRESSES
         self.reporting_probes = NO_ADDRESSES
         self.departing = NO_ADDRESSES
-        self._start_s = 0.0
+        self.start_s = 0.0
         # While a large cluster starts, members' snapshots can be late although their heartbeats are
         # on time.
         patience_s = limits.synchro_timeout_s if directors.has_members else 0.0
@@ -123,7 +124,7 @@ class Membership(Reachability):
 
     def start(self, fences: tuple[Fence, ...]) -> None:
         """Start waiting for the peers' heartbeats, and isolate the hosts saved as excluded."""
-        self._start_s = self._clock.now
+        self.start_s = self._clock.now
         self.fences = Fences(fences)
         for peer in self.peers:
             peer.liveness.unknown_s = self._clock.now
@@ -369,7 +370,7 @@ class Membership(Reachability):
             for peer in self._addresses.of(due):
                 self._check_peer(peer, now)
                 self._review(peer)
-        assembled_s = self._start_s + limits.synchro_timeout_s
+        assembled_s = self.start_s + limits.synchro_timeout_s
         self.assembled = self.assembled or now >= assembled_s or self._has_met_all()
         dues = [self._expiries.next_s, None if self.assembled else assembled_s]
         if self.is_held:

@@ -210,16 +210,16 @@ class Hosts:
         is_absent = self._coordinator.absences.is_absent(address.name)
         return not is_absent and self._record(address.name) is not None
 
-    def introduce_from_table(self, among: AddressSet) -> None:
+    def introduce_from_table(self, silent: AddressSet) -> None:
         """Load the last saved processes of silent hosts that have never reported to this agent.
 
         The failure detector can then probe these hosts and declare them lost. Until then, their
         programs are shown as they were saved.
         """
         losses = self._coordinator.losses
-        if not losses.unlisted.intersects(among):
+        if not losses.unlisted.intersects(silent):
             return
-        unknown = self._addresses.of(losses.unknown & losses.unlisted & among)
+        unknown = self._addresses.of(losses.unlisted & silent)
         infos: dict[str, dict[str, ProcessInfo]] = {
             address.name: {} for address in unknown if self._needs_loss_record(address)
         }
