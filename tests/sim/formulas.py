@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from itertools import product
 from random import Random
 from typing import Final
 
@@ -41,6 +42,12 @@ def with_formulas(workload: Workload, seed: int) -> Workload:
     for name, formulas in _FORMULAS.items():
         rules[name] = replace(rules[name], operational_status=rng.choice(["", *formulas]))
     return replace(workload, application_rules=rules)
+
+
+def formula_values(group: str, formula: str, true: set[str], false: set[str]) -> set[bool]:
+    """Return the values that a formula can have if some processes may be true and some false."""
+    choices = [[name] * (name in true) + [""] * (name in false) for name in sorted(true | false)]
+    return {_FORMULAS[group][formula](set(names)) for names in product(*choices)}
 
 
 def by_formula(

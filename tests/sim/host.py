@@ -77,7 +77,7 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
 from supvisors.journal.recall import EventRing
-from supvisors.model import ProcessInfo, Topology
+from supvisors.model import HealthState, ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
 from tests.memory_bus import MemoryTransport
 from tests.sim.invariant import InvariantError
@@ -556,6 +556,7 @@ class Host:
     Attributes:
         supervisord, agent: None while it is not running.
         truth: every tap record of all supervisords of this host, in order.
+        states: the time of each boot and tap record, and the state and health of every process.
         fences, desired, absences, reports: the records that its agent saved.
         cluster, roster: all hosts and the saved roster; both are empty unless roles can change.
         directors: the saved record, which replaces those of `setting` when an agent starts.
@@ -600,6 +601,7 @@ class Host:
         self.agent: Agent | None = None
         self._last_agent: Agent | None = None
         self.truth: list[TapRecord] = []
+        self.states: list[tuple[float, dict[Key, tuple[ProcessInfo, HealthState]]]] = []
         self.plugin_files = PluginFiles()
         self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
@@ -720,7 +722,7 @@ class Host:
         )
         self.supervisord = incarnation[0]
         self.supervisord.finish()
-        self.known_keys.update(self.supervisord.tap.known)
+        self._record_states(self.supervisord)
         self._cursor = None
         schedule(self.rng.uniform(*AGENT_START_S), self.start_agent)
 
@@ -869,10 +871,18 @@ class Host:
             self.stop_supervisord("shutdown", spare_agent=False)
             wait_for_exit()
 
+    def _record_states(self, supervisord: Supervisord) -> None:
+        self.known_keys.update(supervisord.tap.known)
+        states = {}
+        for key, info in supervisord.tap.known.items():
+            run = supervisord.runs.run(info.namespec)
+            states[key] = info, run.health if run is not None else HealthState.NONE
+        self.states.append((self.scheduler.now_s, states))
+
     def _on_tap_record(self, record: TapRecord) -> None:
         self.truth.append(record)
         if self.supervisord is not None:
-            self.known_keys.update(self.supervisord.tap.known)
+            self._record_states(self.supervisord)
         if self.agent is not None and self.agent.connected:
             self._deliver_to_agent(self.agent, record)
         if self.supervisord is not None and self.supervisord.is_dead:

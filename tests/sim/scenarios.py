@@ -43,6 +43,7 @@ class Scenario:
     colocated: tuple[str, ...] = ()
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     hosts: int = 3
+    limits: PeerLimits = field(default_factory=PeerLimits)
     absent: str = ""
     is_absence_orderly: bool = False
     edited_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
@@ -54,7 +55,7 @@ class Scenario:
         heal_s = 1.0 + max([*times_s, *(command[0] for command in self.commands)])
         lists = dict.fromkeys(names, names)
         starts_s = dict.fromkeys(names, 0.0)
-        plan = Plan(False, lists, starts_s, PeerLimits(), self.faults, heal_s, self.absent)
+        plan = Plan(False, lists, starts_s, self.limits, self.faults, heal_s, self.absent)
         plan = replace(plan, is_absence_orderly=self.is_absence_orderly)
         applications = dict.fromkeys(map(application_of, self.rules))
         workload = Workload(

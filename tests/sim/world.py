@@ -39,6 +39,7 @@ from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.sim.network_conditions import NetworkConditions
 from tests.sim.operators import Operators
 from tests.sim.placements import give_nodes, with_placements
+from tests.sim.published import PublishedCheck
 from tests.sim.recovery import (
     breakdown,
     outage,
@@ -136,6 +137,7 @@ class World:
             may_end_cluster=not self.plan.gentle,
         )
         self.watch = self._make_watch()
+        self.published = PublishedCheck(self.scheduler, self.hosts, self.workload, self.history)
         self.durability = Durability(self.hosts)
         self.director_changes = DirectorChanges(
             seed,
@@ -223,6 +225,7 @@ class World:
             if self._only is None or index in self._only:
                 self.scheduler.schedule(fault.at_s, partial(self.inject, fault))
         self._every(SAMPLE_S, self.watch.sample)
+        self._every(SAMPLE_S, self.published.sample)
         self._every(SAMPLE_S, self.operators.notice_disconnections)
         self._every(PROGRAM_EVENT_INTERVAL_S, self._apply_program_event)
         self._every(PROBE_S, self._probe)
@@ -366,6 +369,7 @@ class World:
                     self.history.losses.append(recorded.HostLoss(lost.address, now_s))
                 case Publish(AddressStatus(state=state)) if state in ISOLATED_STATES:
                     self._note_fence()
+        self.published.after(agent, outputs)
 
     def _note_fence(self) -> None:
         """Record that hosts are fenced from now until the operator lifts all fences."""

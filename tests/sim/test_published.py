@@ -1,0 +1,125 @@
+"""Scenarios in which an agent could publish a false status, and cores that do."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, Final
+
+import pytest
+
+from supvisors.core import Core, PeerLimits
+from supvisors.core.orchestration.progress import ProgressTracker
+from supvisors.core.reconciler.model import Cluster, Outcome
+from supvisors.model import ProcessRule
+from tests.checker.history import Action
+from tests.sim import mutants
+from tests.sim.faults import Fault
+from tests.sim.runs import run_world
+from tests.sim.scenarios import Scenario
+from tests.sim.workload import Program
+
+FALSE_STATUS: Final = "invariant/a-published-status-was-true-recently"
+
+#: `huge` fits on no host, and so blocks `last`.
+SHOP: Final = Scenario(
+    rules={
+        "shop:db": ProcessRule(
+            start_sequence=1, addresses=("gamma",), required=True, expected_loading=60
+        ),
+        "shop:tool": ProcessRule(start_sequence=1, addresses=("beta",)),
+        "shop:huge": ProcessRule(
+            start_sequence=2, addresses=("gamma",), required=True, expected_loading=60
+        ),
+        "shop:last": ProcessRule(start_sequence=3, addresses=("beta",)),
+    },
+    programs={"shop:tool": Program(stop_time_s=(8.0, 8.0))},
+)
+
+
+def restart(name: str, for_s: float = 1.0, kind: str = "restart agent") -> Fault:
+    return Fault(40.0, kind, (name,), for_s)
+
+
+class ConfirmsAtOnce(Core):
+    """Publishes its statuses before the other hosts have reported."""
+
+    is_confirmed = True
+
+
+class NeverConfirms(Core):
+    """Withholds its statuses."""
+
+    is_confirmed = False
+
+
+class _ForgetsFailures(ProgressTracker):
+    def update_slot(self, outcome: Outcome, *, is_ordered: bool) -> None:
+        self.forget(outcome.slot.namespec, outcome.slot.replica)
+        super().update_slot(outcome, is_ordered=is_ordered)
+
+
+class _NeedsMaster(ProgressTracker):
+    def _override(self, cluster: Cluster, name: str, marked: Any, is_current: bool) -> None:
+        super()._override(cluster, name, marked if is_current else {}, is_current)
+
+
+def with_tracker(tracker: type[ProgressTracker]) -> type[Core]:
+    class Mutant(Core):
+        def __init__(self, *args: Any, **options: Any) -> None:
+            super().__init__(*args, **options)
+            self._orchestrator.views._progress.__class__ = tracker
+
+    return Mutant
+
+
+CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
+    "a follower restarts": (replace(SHOP, faults=(restart("beta"),)), ConfirmsAtOnce),
+    "a host reboots": (replace(SHOP, faults=(restart("beta", kind="reboot"),)), ConfirmsAtOnce),
+    "the only agent restarts": (
+        Scenario(
+            hosts=1,
+            rules={
+                name: ProcessRule(start_sequence=1, expected_loading=60)
+                for name in ("shop:db", "shop:huge")
+            },
+            faults=(restart("alpha"),),
+        ),
+        ConfirmsAtOnce,
+    ),
+    "the master restarts": (replace(SHOP, faults=(restart("alpha"),)), with_tracker(_NeedsMaster)),
+    "an agent restarts while another stays down": (
+        replace(
+            SHOP,
+            limits=PeerLimits(synchro_timeout_s=600.0),
+            faults=(
+                restart("alpha", kind="kill agent"),
+                restart("beta", kind="kill agent"),
+                restart("gamma", 60.0, kind="kill agent"),
+            ),
+        ),
+        mutants.without("show_last_known"),
+    ),
+    "an optional program stops": (
+        replace(SHOP, commands=((40.0, "alpha", Action.STOP, "shop:tool"),)),
+        with_tracker(_ForgetsFailures),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_every_published_status_is_true(name: str) -> None:
+    scenario, _ = CASES[name]
+    outcome = run_world(scenario.world())
+    assert not outcome.failures, outcome
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_simulator_rejects_a_core_that_publishes_a_false_status(name: str) -> None:
+    scenario, mutant = CASES[name]
+    assert FALSE_STATUS in run_world(scenario.world(mutant)).failures
+
+
+def test_simulator_rejects_a_core_that_withholds_its_statuses() -> None:
+    scenario, _ = CASES["a follower restarts"]
+    failures = run_world(scenario.world(NeverConfirms)).failures
+    assert "invariant/statuses-are-published-in-time" in failures
