@@ -61,6 +61,8 @@ class ProgressTracker:
         self._changed_processes = shared.processes.follow()
         self._incomplete: set[str] = set()
         self._fatal: set[str] = set()
+        #: The failures that were shown. Without a master, a slot may only seem to fit nowhere.
+        self._failed: dict[str, dict[str, Outcome]] = {}
 
     def update_slot(self, outcome: Outcome, *, is_ordered: bool) -> None:
         """Update a program's progress from a new outcome of `reconcile()`.
@@ -69,16 +71,18 @@ class ProgressTracker:
             is_ordered: its cause starts or stops the application as a whole.
         """
         slot = outcome.slot
-        status = outcome.status
-        failed = self._programs.get(slot.namespec, {}).get(_Mark.FAILED, {}).get(slot.replica)
-        if failed and status.state is State.WAITING and status.cause == failed.status.cause:
-            # It waits for something that might help, such as a stop that frees some load. That is
-            # no new start, so it counts as failed until it can start.
-            return
         self.forget(slot.namespec, slot.replica)
         for mark in _marks(outcome, is_ordered):
             marked = self._programs.setdefault(slot.namespec, {})
             marked.setdefault(mark, {})[slot.replica] = outcome
+
+    def is_still_failed(self, outcome: Outcome) -> bool:
+        """Return whether a failed slot only waits, such as for a stop that may free some load."""
+        failed = self._failed.get(outcome.slot.namespec, {}).get(outcome.slot.replica)
+        status = outcome.status
+        return bool(
+            failed and status.state is State.WAITING and status.cause == failed.status.cause
+        )
 
     def forget(self, namespec: str, replica: str) -> None:
         """Stop tracking a program or replica that no longer exists."""
@@ -116,6 +120,9 @@ class ProgressTracker:
         progress = {}
         for name in names:
             marked = self._programs.get(name, {})
+            was_failed = self._failed.pop(name, None)
+            if _Mark.FAILED in marked and (is_current or was_failed):
+                self._failed[name] = marked[_Mark.FAILED]
             self._override(cluster, name, marked, is_current)
             progress[name] = self._progress(cluster, name, marked, is_current)
         self._publisher.progress(progress)

@@ -44,6 +44,7 @@ _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_ALL,
     CauseKind.FAILURE_STOPS_APPLICATION,
 }
+_STARTS: Final = (State.STARTABLE, State.STARTING)
 #: Only a master can act on these, or determine that no host fits.
 _NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
 #: The cached outcome of such a slot may name a program that it no longer waits for.
@@ -94,6 +95,7 @@ class Views:
     def update(self, changed: Sequence[Outcome]) -> None:
         """Update the plans and published statuses for changed or removed programs."""
         self.revision += 1
+        starting = {application_of(o.slot.namespec) for o in changed if o.status.state in _STARTS}
         for outcome in changed:
             slot = outcome.slot
             self._irregular.discard(slot.key)
@@ -102,7 +104,9 @@ class Views:
                 self._plans.forget(slot.key)
                 self._unplanned.pop(slot.key, None)
             else:
-                self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
+                is_starting = application_of(slot.namespec) in starting
+                if is_starting or not self._progress.is_still_failed(outcome):
+                    self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
                 self._show_fenced_runs(slot)
                 status = outcome.status
