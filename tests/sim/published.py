@@ -127,7 +127,11 @@ def _is_present(copy: Copy) -> bool:
 
 
 class PublishedCheck:
-    """Checks the statuses of directors, which the clients of members receive too."""
+    """Checks the statuses of directors, which the clients of members receive too.
+
+    Attributes:
+        error: the first violation. It does not end the run, so that it hides no other violation.
+    """
 
     def __init__(
         self, scheduler: Scheduler, hosts: Mapping[str, Host], workload: Workload, history: History
@@ -141,10 +145,11 @@ class PublishedCheck:
         self._last: dict[tuple[str, str, str], tuple[_State, str]] = {}
         #: The applications that were published as STARTING without a cause: when, and the error.
         self._announced: list[tuple[float, str, str]] = []
+        self.error: InvariantError | None = None
 
     def after(self, agent: Agent, outputs: list[Output]) -> None:
         """Check the statuses that clients receive after one loop iteration."""
-        if agent.host.setting.is_member:
+        if agent.host.setting.is_member or self.error is not None:
             return
         clients = self._clients.get(agent.boot) or self._clients.setdefault(agent.boot, _Clients())
         held = clients.held
@@ -153,7 +158,7 @@ class PublishedCheck:
             clients.held = None
             sent += [output for output in held.outputs() if isinstance(output, Publish)]
         elif held is not None and self._is_overdue(agent):
-            raise InvariantError("statuses are published in time", agent.host.address)
+            self._fail("statuses are published in time", agent.host.address)
         hosts = [output.body for output in sent if isinstance(output.body, AddressStatus)]
         clients.met.update(h.address_name for h in hosts if h.state is AddressState.RUNNING)
         clients.given_up.update(h.address_name for h in hosts if h.state in DEAD)
@@ -173,7 +178,10 @@ class PublishedCheck:
                 command.issued_s >= at_s for command in self._history.commands
             )
             if not is_spawned and not is_interrupted:
-                raise InvariantError(RULE, error)
+                self._fail(RULE, error)
+
+    def _fail(self, rule: str, what: str) -> None:
+        self.error = self.error or InvariantError(rule, f"{what} ({self._scheduler.now_s:.2f} s)")
 
     def _is_overdue(self, agent: Agent) -> bool:
         limits = agent.host.setting.limits
@@ -189,11 +197,11 @@ class PublishedCheck:
         process = self._process(agent, key)
         if not process.allows(status):
             what = f"{agent.host.address} published {status}, but the hosts had {process.copies}"
-            raise InvariantError(RULE, what)
+            self._fail(RULE, what)
         last = self._replace_last(agent, key, status.state)
         if last is S.FATAL and status.state is S.STOPPED and not self._may_have_recovered(key):
             what = f"{agent.host.address} published {status} after FATAL, but nothing changed"
-            raise InvariantError(RULE, what)
+            self._fail(RULE, what)
 
     def _replace_last(self, agent: Agent, key: Key, state: _State) -> _State | None:
         """Store the state that a host's clients have, and return the previous one.
@@ -286,7 +294,7 @@ class PublishedCheck:
         error = f"{agent.host.address} published {status} at {self._scheduler.now_s:.2f} s"
         if not self._allows_state(status, processes) or not self._allows_flags(status, processes):
             copies = {each: process.copies for each, process in processes.items()}
-            raise InvariantError(RULE, f"{error}, but the hosts had {copies}")
+            self._fail(RULE, f"{error}, but the hosts had {copies}")
         last = self._replace_last(agent, (name, ""), status.state)
         was_settled = last in (ApplicationState.RUNNING, ApplicationState.STOPPED)
         is_spawning = any(each.was(S.STARTING, S.BACKOFF) for each in processes.values())

@@ -8,8 +8,6 @@ from typing import Any, Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.core.orchestration.progress import ProgressTracker
-from supvisors.core.reconciler.model import Cluster, Outcome
 from supvisors.model import ProcessRule
 from tests.checker.history import Action
 from tests.sim import mutants
@@ -52,24 +50,16 @@ class NeverConfirms(Core):
     is_confirmed = False
 
 
-class _ForgetsFailures(ProgressTracker):
-    def update_slot(self, outcome: Outcome, *, is_ordered: bool) -> None:
-        self.forget(outcome.slot.namespec, outcome.slot.replica)
-        super().update_slot(outcome, is_ordered=is_ordered)
+class ForgetsFailuresWithoutMaster(Core):
+    """Shows the state from before a failure while there is no master."""
 
-
-class _NeedsMaster(ProgressTracker):
-    def _override(self, cluster: Cluster, name: str, marked: Any, is_current: bool) -> None:
-        super()._override(cluster, name, marked if is_current else {}, is_current)
-
-
-def with_tracker(tracker: type[ProgressTracker]) -> type[Core]:
-    class Mutant(Core):
-        def __init__(self, *args: Any, **options: Any) -> None:
-            super().__init__(*args, **options)
-            self._orchestrator.views._progress.__class__ = tracker
-
-    return Mutant
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        progress: Any = self._orchestrator.views._progress
+        override = progress._override
+        progress._override = lambda cluster, name, marked, is_current: override(
+            cluster, name, marked if is_current else {}, is_current
+        )
 
 
 CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
@@ -86,7 +76,10 @@ CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
         ),
         ConfirmsAtOnce,
     ),
-    "the master restarts": (replace(SHOP, faults=(restart("alpha"),)), with_tracker(_NeedsMaster)),
+    "the master restarts": (
+        replace(SHOP, faults=(restart("alpha"),)),
+        ForgetsFailuresWithoutMaster,
+    ),
     "an agent restarts while another stays down": (
         replace(
             SHOP,
@@ -101,7 +94,7 @@ CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
     ),
     "an optional program stops": (
         replace(SHOP, commands=((40.0, "alpha", Action.STOP, "shop:tool"),)),
-        with_tracker(_ForgetsFailures),
+        mutants.without("views._progress.is_still_failed"),
     ),
 }
 

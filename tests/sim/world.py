@@ -246,6 +246,8 @@ class World:
                 check_equivalence(host.agent)
         if names := unexplained(self.hosts, self.workload, self.history):
             raise InvariantError("a warning names each program that is down", ", ".join(names))
+        if self.published.error is not None:
+            raise self.published.error
 
     def _play_final_events(self) -> None:
         """Disturb the settled cluster once or twice more, and check it each time."""
