@@ -41,6 +41,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("mesh", 3283, id="the only host of a replica is lost"),
         pytest.param("mesh", 3396, id="a restart ends copies on excluded hosts"),
         pytest.param("mesh", 5026, id="a start with LOCAL during a recovery"),
+        pytest.param("mesh", 5028, id="a follower sees room that the master uses otherwise"),
         pytest.param("mesh", 5030, id="new rules find a program at its limit of health restarts"),
         pytest.param("nats", 3523, id="an earlier application starts behind a requirement"),
         pytest.param("nats", 3663, id="an agent exits early in a shutdown"),

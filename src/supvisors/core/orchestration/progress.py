@@ -77,12 +77,13 @@ class ProgressTracker:
             marked.setdefault(mark, {})[slot.replica] = outcome
 
     def is_still_failed(self, outcome: Outcome) -> bool:
-        """Return whether a failed slot only waits, such as for a stop that may free some load."""
+        """Return whether a failed slot has only a prospect of starting, without a new request.
+
+        It may wait for a stop that frees some load, and the master may give that load to another.
+        """
         failed = self._failed.get(outcome.slot.namespec, {}).get(outcome.slot.replica)
-        status = outcome.status
-        return bool(
-            failed and status.state is State.WAITING and status.cause == failed.status.cause
-        )
+        is_pending = outcome.status.state in (State.WAITING, State.STARTABLE)
+        return is_pending and failed is not None and outcome.status.cause == failed.status.cause
 
     def forget(self, namespec: str, replica: str) -> None:
         """Stop tracking a program or replica that no longer exists."""

@@ -44,7 +44,6 @@ _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_ALL,
     CauseKind.FAILURE_STOPS_APPLICATION,
 }
-_STARTS: Final = (State.STARTABLE, State.STARTING)
 #: Only a master can act on these, or determine that no host fits.
 _NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
 #: The cached outcome of such a slot may name a program that it no longer waits for.
@@ -87,6 +86,8 @@ class Views:
         #: The slots that are not ready, except those whose start was never requested, and those
         #: that run on a host that their rule may exclude.
         self._irregular: set[Key] = set()
+        #: By application, the slots that are shown as failed until one of its programs starts.
+        self._stalled: dict[str, set[Key]] = {}
         self.is_current = False
         self.revision = 0
 
@@ -95,8 +96,10 @@ class Views:
     def update(self, changed: Sequence[Outcome]) -> None:
         """Update the plans and published statuses for changed or removed programs."""
         self.revision += 1
-        starting = {application_of(o.slot.namespec) for o in changed if o.status.state in _STARTS}
-        for outcome in changed:
+        starts = (each.slot for each in changed if each.status.state is State.STARTING)
+        starting = {application_of(slot.namespec) for slot in starts}
+        stalled = sorted(key for name in starting for key in self._stalled.pop(name, ()))
+        for outcome in (*changed, *filter(None, map(self._reconciler.get, stalled))):
             slot = outcome.slot
             self._irregular.discard(slot.key)
             if self._reconciler.get(slot.key) is None:
@@ -104,8 +107,10 @@ class Views:
                 self._plans.forget(slot.key)
                 self._unplanned.pop(slot.key, None)
             else:
-                is_starting = application_of(slot.namespec) in starting
-                if is_starting or not self._progress.is_still_failed(outcome):
+                application = application_of(slot.namespec)
+                if application not in starting and self._progress.is_still_failed(outcome):
+                    self._stalled.setdefault(application, set()).add(slot.key)
+                else:
                     self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
                 self._show_fenced_runs(slot)
