@@ -64,12 +64,15 @@ class SynchronisedClient:
 
     async def _follow(self, port: int) -> None:
         async with connect(port=port) as stream:
+            # A status is also reported if only the reason for its state has changed.
+            known = {body for body, _ in stream.cluster.statuses()}
             self.has_joined.set()
             async for each in stream:
                 if isinstance(each, Vanished) or (
                     isinstance(each, Status)
                     and isinstance(each.body, ProcessStatus | ApplicationStatus)
                     and each.body.application_name in ("shop", "office")
+                    and each.body not in known
                 ):
                     self.changes.append(each)
 
