@@ -177,7 +177,12 @@ class PublishedCheck:
             is_interrupted = self._calm_s() < self._scheduler.now_s - RECENT_S or any(
                 command.issued_s >= at_s for command in self._history.commands
             )
-            if not is_spawned and not is_interrupted:
+            # A start is rejected if a program that it requires has just failed.
+            is_rejected = any(
+                rule.requires and application_of(program) == name
+                for program, rule in self._workload.process_rules.items()
+            )
+            if not (is_spawned or is_interrupted or is_rejected):
                 self._fail(RULE, error)
 
     def _fail(self, rule: str, what: str) -> None:
@@ -304,6 +309,7 @@ class PublishedCheck:
                 self._is_any_hidden(agent.host.address)
                 or self._is_commanded(name, "", since_s)
                 or self._has_mishap(name, since_s)
+                or any(c.health in FAILED_HEALTH for p in processes.values() for c in p.all)
             ):
                 self._announced.append((self._scheduler.now_s, name, f"{error}; nothing started"))
 

@@ -51,6 +51,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("star", 3658, id="a command is repeated after the quorum has grown"),
         pytest.param("star", 5022, id="a retry waits for an init job"),
         pytest.param("star", 5117, id="the retry of an optional init job delays no program"),
+        pytest.param("star", 6016, id="a follower lacks the latest batch for a moment"),
     ],
 )
 def test_seed_that_once_found_a_fault_passes(world: str, seed: int) -> None:

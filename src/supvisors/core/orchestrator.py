@@ -505,7 +505,9 @@ class Orchestrator:
             # A crash has just ended the cluster, which overrides the commands of the first call.
             self._reconcile_as(may_act=acts)
         self._sender.send()
-        is_current = self._leadership.master is not None and self._table.is_current
+        # A follower often lacks the latest batch for a moment, which must not interrupt a start.
+        is_lagging = self.views.is_current and self._led_epoch is None and not self._table.problem
+        is_current = self._leadership.master is not None and (self._table.is_current or is_lagging)
         self.views.advance(is_current=is_current, is_tick=is_tick)
         return self._next_state(state) if leads else None
 
