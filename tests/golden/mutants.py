@@ -976,6 +976,7 @@ MUTANTS = (
     Mutant("reconcile", "start_throttled_in_cluster", " or pending >= PENDING_MAX + reserve", ""),
     Mutant("reconcile", "start_throttled_on_host", "if busy or ", "if "),
     Mutant("reconcile", "start_throttled_except_failover", "PENDING_MAX + reserve", "PENDING_MAX"),
+    Mutant("placement", "sick_host_avoided_by_failover", "if name not in left]", "]"),
     Mutant("status", "unmanaged_stop_overtakes_start", " or _has_overtaken_start(slot)", ""),
     Mutant("status", "unmanaged_stop_spares_local_start", ".is_stopped and is_ours", ".is_stopped"),
     Mutant(

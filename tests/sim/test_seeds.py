@@ -46,11 +46,13 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("nats", 3523, id="an earlier application starts behind a requirement"),
         pytest.param("nats", 3663, id="an agent exits early in a shutdown"),
         pytest.param("nats", 5067, id="a failing service restarts its application at the end"),
+        pytest.param("nats", 6014, id="only retries of replicas are running"),
         pytest.param("star", 207, id="a stopped program is new on a member"),
         pytest.param("star", 405, id="a shutdown during a rolling restart"),
         pytest.param("star", 3658, id="a command is repeated after the quorum has grown"),
         pytest.param("star", 5022, id="a retry waits for an init job"),
         pytest.param("star", 5117, id="the retry of an optional init job delays no program"),
+        pytest.param("star", 6009, id="a failover avoids a host that was left as UNHEALTHY"),
         pytest.param("star", 6016, id="a follower lacks the latest batch for a moment"),
     ],
 )

@@ -29,6 +29,8 @@ from supvisors.runs import Phase
 
 #: These failures are recorded in the table, so they hold even without a master.
 _RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.BACK_OFF})
+#: The failures of a slot whose process can be RUNNING.
+_UNPROVEN: Final = (Reason.NOT_READY, Reason.RETRYING)
 
 
 class _Mark(Enum):
@@ -184,7 +186,7 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         yield _Mark.COMPLETED
     elif slot.replica and status.state in (State.READY, State.OUTDATED):
         yield _Mark.RUNNING
-    elif slot.replica and status.reason is Reason.NOT_READY:
+    elif slot.replica and status.reason in _UNPROVEN and slot.run and slot.run.has_started:
         yield _Mark.NOT_READY
     if is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA

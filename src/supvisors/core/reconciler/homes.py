@@ -34,6 +34,7 @@ from supvisors.core.reconciler.placement import (
     pending_move,
     place_of,
     strategy_of,
+    without_unhealthy,
 )
 from supvisors.core.reconciler.status import (
     is_retried,
@@ -220,7 +221,7 @@ def _best_place(
     if application.rule.distribution is Distribution.SINGLE_NODE:
         strategy = _BY_NODE.get(strategy, strategy)
     names = (n for n in _addresses(slots) if place_of(cluster, application, n) in places)
-    chosen = best_host(cluster, strategy, names)
+    chosen = best_host(cluster, strategy, without_unhealthy(slots, cause, names))
     assert chosen is not None, "each of the places has a program"
     return place_of(cluster, application, chosen)
 

@@ -177,6 +177,18 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
     return min(names, key=lambda name: sign * cluster.host(name).loading, default=None)
 
 
+def without_unhealthy(slots: Iterable[Slot], cause: Cause, names: Iterable[str]) -> Iterable[str]:
+    """For a recovery, leave out the hosts that a program has left as UNHEALTHY, if others remain.
+
+    Such a host would not restart the program for ten minutes.
+    """
+    left = {name for slot in slots if slot.assignment for name in slot.assignment.unhealthy_hosts}
+    if not left or cause.kind not in _RECOVERIES:
+        return names
+    names = list(names)
+    return [name for name in names if name not in left] or names
+
+
 def place(
     cluster: Cluster,
     application: Application,
@@ -214,7 +226,8 @@ def place(
     for name in preferred:
         if name in names and fits(name):
             return name
-    chosen = best_host(cluster, strategy_of(cluster, application, cause), filter(fits, names))
+    fitting = without_unhealthy([slot], cause, filter(fits, names))
+    chosen = best_host(cluster, strategy_of(cluster, application, cause), fitting)
     return chosen or _drained_origin(cluster, slot, cause, failed_hosts)
 
 
