@@ -272,7 +272,7 @@ def test_majority_that_was_removed_after_a_recovery_starts_nothing(tmp_path: Pat
             api.remove_address(name)
 
         # The master keeps its links for a moment. Afterwards it only rejects their keys.
-        wait_for(lambda: "peers=0 removed=2" in hosts.by_name["alpha"].agent_log(), hosts.logs)
+        wait_for(lambda: "reloaded peers=0" in hosts.by_name["alpha"].agent_log(), hosts.logs)
 
         def reports_removal(name: str) -> bool:
             found = status(hosts, name) or {"warnings": [], "addresses": []}
