@@ -180,7 +180,7 @@ def test_help_does_not_import_heavy_libraries() -> None:
         ("supvisors ", list(COMMANDS)),
         ("supvisors check --j", ["--json"]),
         ("supvisors events pro", ["process"]),
-        ("supvisors events process a", ["address", "application"]),
+        ("supvisors events process a", ["address", "application", "alarm"]),
         ("supvisors nonsense --j", []),
     ],
 )
