@@ -310,7 +310,7 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
         invite += f" -c {shlex.quote(setup.file)}"
     if step:
         print(f"Next, {step}")
-    print("Two hosts can run a program twice. They need a third as a witness, without programs.")
-    print(f"{'Then' if step else 'Next'}, add each further host:")
+    print(f"{'Then' if step else 'Next'}, add each further host. With only two, a network failure")
+    print("can make a program run twice, so add a third as a witness. It needs no programs:")
     example_option = " --example" if example else ""
     print(f"    {invite} | ssh HOST supvisors cluster join -{example_option} --reload")
