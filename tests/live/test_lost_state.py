@@ -13,6 +13,7 @@ import pytest
 
 from supvisors.cli.commands import roster
 from supvisors.cli.commands.init import init
+from supvisors.client.errors import CommandError
 from tests.cli.harness import RPC
 from tests.live.cluster import EVERY_S, HOST, QUICK, Cluster, cluster
 from tests.live.harness import BASE, LiveHost, wait_for
@@ -173,6 +174,8 @@ def test_first_host_waits_for_an_operator_if_it_has_lost_all_addresses(tmp_path:
         alpha.start(ready=False)
         wait_for(lambda: "join the cluster again" in alpha.agent_log(), hosts.logs)
         alpha.stop()
+        with pytest.raises(CommandError, match="has lost its key"):
+            init(yes=True, conf=str(alpha.conf))
         wait_for(lambda: hosts.status("beta")["master"] in ("beta", "gamma"), hosts.logs)
         roster.remove(["alpha"], conf=str(hosts.by_name["beta"].conf))
         join(hosts, "alpha", at="beta")

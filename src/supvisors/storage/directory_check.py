@@ -17,7 +17,7 @@ from supvisors.shared.exposure import exposed
 
 OPTION = "state_dir"
 _SET_HINT = "Set an absolute path, for example: state_dir = %(here)s/state"
-_LOST_HINT = (
+LOST_KEY_HINT = (
     "If this host has lost its state_dir, restore it, or join the cluster again as described in "
     "docs/operations.md#rejoining-after-a-loss-of-state. Run 'supvisors keys init' only if the "
     "cluster has no other host"
@@ -83,7 +83,7 @@ def inspect_state_dir(settings: Settings, where: Where, agent: int | None = None
         return StateDir(None, (fault,), tuple(warnings))
     if keys is None:
         problem = f"there is no key in {KeyStore(path).own_path}, but {need}"
-        hint = _LOST_HINT if settings.require_keys else "Run 'supvisors keys init'"
+        hint = LOST_KEY_HINT if settings.require_keys else "Run 'supvisors keys init'"
         faults = [config_problem(OPTION, path, problem, hint)] if need else []
         return StateDir(None, tuple(faults), tuple(warnings))
     warnings += [

@@ -61,4 +61,5 @@ def loglevel(
     The level applies until the agent restarts. To keep it, set loglevel in [supvisors].
     """
     result = server.call(conf, "change_log_level", level, address)
-    print_result("change_log_level", result, f"the log level is {level.lower()}", as_json)
+    text = f"the log level of {address or 'this host'} is {level.lower()}"
+    print_result("change_log_level", result, text, as_json)

@@ -35,6 +35,7 @@ from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.rules import find_files, parse_rules
+from supvisors.storage.directory_check import LOST_KEY_HINT
 from supvisors.storage.record_file import ROSTER
 from supvisors.system.host_facts import host_facts, reachable_address
 
@@ -175,7 +176,8 @@ def _existing_host(
         The options to add, which are always `{}`, and the host's settings and key store.
 
     Raises:
-        CommandError: `name` or `host_port` differs from the existing configuration.
+        CommandError: `name` or `host_port` differs from the existing configuration, or the host
+            has lost its key.
     """
     target = setup.key_target({})
     local = target.settings.local
@@ -184,6 +186,14 @@ def _existing_host(
         raise CommandError(
             f"this host is already set up as {local}, and init does not change that",
             f"edit address_list in {setup.block_file}",
+        )
+    with target.open() as store:
+        has_key = store.has_own()
+    if target.settings.require_keys and not has_key:
+        raise CommandError(
+            f"this host has lost its key in {target.store.directory}, and with a new one it could "
+            "form a second cluster, so no file was changed",
+            LOST_KEY_HINT[0].lower() + LOST_KEY_HINT[1:],
         )
     return {}, target
 
