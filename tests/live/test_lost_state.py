@@ -17,7 +17,7 @@ from supvisors.client.errors import CommandError
 from tests.cli.harness import RPC
 from tests.live.cluster import EVERY_S, HOST, QUICK, Cluster, cluster
 from tests.live.harness import BASE, LiveHost, wait_for
-from tests.live.managed import programs
+from tests.live.managed import managed, programs
 from tests.live.nats_setup import nats_options, servers
 from tests.ports import internal_port
 
@@ -287,3 +287,18 @@ def test_majority_that_was_removed_after_a_recovery_starts_nothing(tmp_path: Pat
             hosts.by_name[name].launch()
         wait_for(lambda: all(map(reports_removal, ("beta", "gamma"))), hosts.logs, every_s=EVERY_S)
         assert spawns(hosts) == ["alpha", "gamma"]
+
+
+def test_host_that_was_always_alone_leads_after_it_is_renamed(tmp_path: Path) -> None:
+    with managed(tmp_path, RULES, written=programs({"shop": ["db"]}), names=("alpha",)) as hosts:
+        hosts.start()
+        host = hosts.by_name["alpha"]
+        for old, new in ("alpha", "delta"), ("delta", "omega"):
+            host.wait_state(DB, "RUNNING")
+            host.stop()
+            text = host.conf.read_text().replace(f"<{old}>", f"<{new}>")
+            host.conf.write_text(text.replace(f"identifier = {old}", f"identifier = {new}"))
+            host.launch()
+            found = wait_for(lambda: status(hosts, "alpha") or {}, hosts.logs)
+            assert [each["address_name"] for each in found["addresses"]] == [new]
+        host.wait_state(DB, "RUNNING")

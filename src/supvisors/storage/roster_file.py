@@ -52,8 +52,11 @@ def directors_in_table(settings: Settings) -> DirectorRecord | None:
 
 def with_hosts_in_table(settings: Settings) -> Settings:
     """Return the settings plus the hosts that only the saved table has, at their last addresses."""
+    records = peek_records(settings.state_dir)
+    if not settings.voters and not any(isinstance(r, VoterRecord) for r in records):
+        return settings  # no second host has ever existed, so other names are this host's old ones
     listed = {entry.name for entry in settings.addresses}
-    hosts = (r for r in peek_records(settings.state_dir) if isinstance(r, HostRecord))
+    hosts = (r for r in records if isinstance(r, HostRecord))
     added = tuple(
         AddressEntry(host.address, host.machine.ip or host.address, host.machine.port)
         for host in hosts
