@@ -11,7 +11,7 @@ import pytest
 
 from tests.live.cluster import Cluster
 from tests.live.harness import wait_for
-from tests.live.managed import copies, managed, programs
+from tests.live.managed import PLAIN, copies, managed, programs
 
 pytestmark = pytest.mark.slow
 
@@ -50,3 +50,19 @@ def test_start_that_waits_for_a_master_does_not_override_a_later_stop(hosts: Clu
             start.result()
     hosts.wait_agreement("beta", "gamma")
     assert copies(hosts, WEB, "beta", "gamma") == []
+
+
+def test_restart_that_waits_for_a_master_does_not_override_the_stop_of_an_unmanaged_program(
+    hosts: Cluster,
+) -> None:
+    beta = hosts.by_name["beta"]
+    plain = f"{PLAIN}:{PLAIN}"
+    hosts.kill_host("alpha")
+    with ThreadPoolExecutor() as pool:
+        restart = pool.submit(beta.rpc().supvisors.restart_on_host, plain, "gamma", "", True)
+        wait_for(lambda: "action=request" in beta.agent_log(), beta.agent_log)
+        assert beta.rpc().supvisors.stop_on_host(plain, "gamma", True)
+        with pytest.raises(xmlrpc.client.Fault):
+            restart.result()
+    hosts.wait_agreement("beta", "gamma")
+    assert copies(hosts, plain, "beta", "gamma") == ["beta"]

@@ -16,6 +16,7 @@ from supvisors.api.roles import Role, redact
 from supvisors.api.table import SPECS
 from supvisors.core.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
+from supvisors.model import ProcessState
 from supvisors.storage.saved_records import SavedRecords
 
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.
@@ -135,8 +136,7 @@ class CommandRunner:
 
         def attempt() -> None:
             # A start that has waited must not override a stop that was given meanwhile.
-            later = (each for each in self._context().view.intents if each.stamp > received_ns)
-            if time.monotonic() >= deadline_s or any(each.wanted != "started" for each in later):
+            if time.monotonic() >= deadline_s or _last_stop_ns(self._context()) > received_ns:
                 give_up()
             else:
                 self._attempt(call, received_s, received_ns)
@@ -201,3 +201,17 @@ class CommandRunner:
             reply(result=await self._worker.compute(command.work, by))
         except handlers.CommandRejectedError as error:
             reply(fault=error.fault, text=error.text)
+
+
+def _last_stop_ns(context: handlers.CommandContext) -> int:
+    """Return the time of the latest stop, disable or drain that still applies, or 0."""
+    view = context.view
+    stored = (each.stamp for each in view.intents if each.wanted != "started")
+    # The stop of an unmanaged program is not stored, so only the process's state shows it.
+    direct = (
+        info.event_ns
+        for info in (each.info for each in view.infos)
+        if info.state in (ProcessState.STOPPING, ProcessState.STOPPED)
+        if info.cause.startswith("operator") and not context.rules.is_managed(info.group)
+    )
+    return max((*stored, *direct), default=0)
