@@ -66,3 +66,18 @@ def test_restart_that_waits_for_a_master_does_not_override_the_stop_of_an_unmana
             restart.result()
     hosts.wait_agreement("beta", "gamma")
     assert copies(hosts, plain, "beta", "gamma") == ["beta"]
+
+
+def test_stop_that_waits_for_a_master_is_repeated_after_the_stop_of_another_program(
+    hosts: Cluster,
+) -> None:
+    beta = hosts.by_name["beta"]
+    assert beta.rpc().supvisors.start_process("", WEB, "", True)
+    requests = beta.agent_log().count("action=request")
+    hosts.kill_host("alpha")
+    with ThreadPoolExecutor() as pool:
+        stop = pool.submit(beta.rpc().supvisors.stop_application, "shop", True)
+        wait_for(lambda: beta.agent_log().count("action=request") > requests, beta.agent_log)
+        assert beta.rpc().supvisors.stop_on_host(f"{PLAIN}:{PLAIN}", "gamma", True)
+        assert stop.result()
+    assert copies(hosts, WEB, "beta", "gamma") == []

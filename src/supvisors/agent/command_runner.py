@@ -136,7 +136,9 @@ class CommandRunner:
 
         def attempt() -> None:
             # A start that has waited must not override a stop that was given meanwhile.
-            if time.monotonic() >= deadline_s or _last_stop_ns(self._context()) > received_ns:
+            is_stop = call.method.startswith("stop_")
+            is_obsolete = not is_stop and _last_stop_ns(self._context()) > received_ns
+            if is_obsolete or time.monotonic() >= deadline_s:
                 give_up()
             else:
                 self._attempt(call, received_s, received_ns)
