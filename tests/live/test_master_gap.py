@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import xmlrpc.client
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -37,6 +38,19 @@ def test_start_that_was_sent_to_a_dead_master_is_repeated(hosts: Cluster) -> Non
     hosts.kill_host("alpha")
     assert hosts.by_name["beta"].rpc().supvisors.start_process("", WEB, "", True)
     assert copies(hosts, WEB, "beta", "gamma") == ["gamma"]
+
+
+def test_start_is_repeated_if_its_call_times_out_before_the_master_is_lost(tmp_path: Path) -> None:
+    written = programs({"shop": ["web"]})
+    with managed(tmp_path, RULES, "inactivity_ticks = 8", written) as hosts:
+        hosts.start()
+        assert hosts.wait_consistent()["master"] == "alpha"
+        hosts.signal_host("alpha", signal.SIGSTOP)
+        try:
+            assert hosts.by_name["beta"].rpc().supvisors.start_process("", WEB, "", True)
+        finally:
+            hosts.kill_host("alpha")
+        assert copies(hosts, WEB, "beta", "gamma") == ["gamma"]
 
 
 def test_start_that_waits_for_a_master_does_not_override_a_later_stop(hosts: Cluster) -> None:

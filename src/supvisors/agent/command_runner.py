@@ -214,6 +214,6 @@ def _last_stop_ns(context: handlers.CommandContext) -> int:
         info.event_ns
         for info in (each.info for each in view.infos)
         if info.state in (ProcessState.STOPPING, ProcessState.STOPPED)
-        if info.cause.startswith("operator") and not context.rules.is_managed(info.group)
+        if not context.rules.is_managed(info.group)
     )
     return max((*stored, *direct), default=0)

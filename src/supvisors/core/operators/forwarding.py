@@ -187,10 +187,15 @@ class RequestForwarder:
         master = self._leadership.master
         vote = self._leadership.followed_vote
         since = self._desired.timestamp
+        sent_s = self._clock.now
 
         def responded(response: CallResult) -> None:
-            is_orphaned = response.is_outcome_unknown and vote != self._leadership.followed_vote
-            if is_orphaned and request.action in _REPEATABLE:
+            # The call can time out before a master that sends nothing is declared lost.
+            is_silent = master is not None and master.liveness.received_s < sent_s + TIMEOUT_S / 2
+            is_gone = vote != self._leadership.followed_vote or (
+                is_silent and request.action not in MASTERLESS
+            )
+            if response.is_outcome_unknown and is_gone and request.action in _REPEATABLE:
                 causes = (cause for record in self._desired for cause in record.causes)
                 is_executed = any(c.request == request.by and c.timestamp > since for c in causes)
                 response = replace(response, not_yet=not is_executed)
