@@ -88,7 +88,9 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
             for name in NAMES:
                 hosts.by_name[name].launch()
             for name in NAMES:
-                hosts.received[name].wait("process", process_name="ntp", statename="RUNNING")
+                # Process statuses are held back while the other hosts cannot report.
+                hosts.received[name].wait("address", address_name=name, statename="RUNNING")
+                hosts.by_name[name].wait_state("ntp", "RUNNING")
                 cluster.wait_warning(name, "no NATS server .* has responded")
             hosts.cause_events(MEMBER, observers=[MEMBER])
             assert not cluster.observer.running()
