@@ -517,7 +517,7 @@ class Orchestrator:
             if is_tick and self._shared.addresses.local.stream.boot and self._cleanup.is_due():
                 self._cleanup.clean_member()
         elif not (self._has_taken_over and self._table.is_writable and self._hosts.all_report):
-            self._cleanup.reset()
+            self._cleanup.postpone()
         elif is_tick and self._cleanup.is_due():
             self._cleanup.clean_table()
 

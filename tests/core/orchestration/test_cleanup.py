@@ -113,6 +113,17 @@ def test_stop_holds_while_a_host_that_may_have_the_program_is_off() -> None:
     assert cluster.where(WEB) == []
 
 
+def test_host_that_is_often_silent_only_delays_the_deletion() -> None:
+    cluster = make_cluster()
+    remove(cluster)
+    for _ in range(4):
+        cluster.seconds(60)
+        cluster.nodes["beta"].is_up = False
+        cluster.seconds(8)
+        cluster.nodes["beta"].is_up = True
+    assert records(cluster) == []
+
+
 def test_stop_holds_while_the_rules_name_the_missing_application() -> None:
     cluster = make_cluster(has_patterns=False)
     stop(cluster)

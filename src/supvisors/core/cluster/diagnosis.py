@@ -127,7 +127,7 @@ def why_no_master(coordinator: Coordinator) -> str:
             "no master: no NATS server responds, so automatic starts and failover are suspended. "
             "Hint: check the NATS servers and the network"
         )
-    if coordinator.awaits_roster:
+    if coordinator.awaits_roster and coordinator.quorum.may_elect(membership.present):
         return (
             "no master: this host has lost its list of hosts, and reaches none of those that its "
             f"keys or its table name ({', '.join(coordinator.roster.missing[:NAMES_MAX])}). Hint: "

@@ -40,7 +40,7 @@ class Cleanup:
         self._table = table
         self._desired = desired
         self._due_s = 0.0
-        #: When each name was first found missing, together with the host of a replica or ''.
+        #: For how long each name has been missing, together with the host of a replica or ''.
         self._missing_s: dict[tuple[str, str], float] = {}
 
     def note_listed(self, namespec: str, host: str) -> None:
@@ -48,15 +48,15 @@ class Cleanup:
         for scope in (namespec, host), (namespec, ""), (namespec.partition(":")[0], ""):
             self._missing_s.pop(scope, None)
 
-    def reset(self) -> None:
-        """Restart all timeouts, because it is not known which programs the hosts have."""
-        self._missing_s = {}
+    def postpone(self) -> None:
+        """Do not count the current period, because it is not known which programs hosts have."""
+        self._due_s = self._clock.now + PERIOD_S
 
     def is_due(self) -> bool:
         """Return whether it is time for a search, and if so schedule the next one."""
         if self._clock.now < self._due_s:
             return False
-        self._due_s = self._clock.now + PERIOD_S
+        self.postpone()
         return True
 
     def clean_table(self) -> None:
@@ -87,7 +87,6 @@ class Cleanup:
             self._desired.delete(key)
 
     def _expired(self, keys: Iterable[Key], awaited: Container[str], timeout_s: float) -> list[Key]:
-        now_s = self._clock.now
         present = set(self._processes.applications)
         missing = [
             (kind, name, host)
@@ -95,8 +94,9 @@ class Cleanup:
             if name and name not in present and not is_pattern_scope(name)
             if application_of(name) not in awaited and not self._is_listed(name, host)
         ]
-        self._missing_s = {key[1:]: self._missing_s.get(key[1:], now_s) for key in missing}
-        return [key for key in missing if now_s >= self._missing_s[key[1:]] + timeout_s]
+        before = self._missing_s
+        self._missing_s = {key[1:]: before.get(key[1:], -PERIOD_S) + PERIOD_S for key in missing}
+        return [key for key in missing if self._missing_s[key[1:]] >= timeout_s]
 
     def _is_listed(self, name: str, host: str) -> bool:
         """Return whether a host has a program; for the host '', whether any has it."""
