@@ -1004,8 +1004,8 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "host_unreachable_after_repair",
-        "host.state is not HostState.REPORTING or run.phase",
-        "run.phase",
+        "if host.state is not HostState.REPORTING:",
+        "if False:",
     ),
     Mutant("reconcile", "conflict_cancels_pending_start", "and runs == [slot.run]", ""),
     Mutant("reconcile", "disabled_before_start_arrives", "and not slot.desired.is_disabled", ""),
