@@ -43,6 +43,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("mesh", 5026, id="a start with LOCAL during a recovery"),
         pytest.param("mesh", 5028, id="a follower sees room that the master uses otherwise"),
         pytest.param("mesh", 5030, id="new rules find a program at its limit of health restarts"),
+        pytest.param("mesh", 7137, id="an UNHEALTHY process passes its readiness check"),
         pytest.param("nats", 3523, id="an earlier application starts behind a requirement"),
         pytest.param("nats", 3663, id="an agent exits early in a shutdown"),
         pytest.param("nats", 5067, id="a failing service restarts its application at the end"),

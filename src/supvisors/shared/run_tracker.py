@@ -589,7 +589,8 @@ class RunTracker:
         """Derive the health of an existing process from its state, its checks and their results."""
         run = self.run(namespec)
         is_running = self._processes.get(namespec)
-        if run and run.awaits_readiness and is_running and self._has_passed(namespec, run):
+        is_waiting = run and run.awaits_readiness and run.health is not HealthState.UNHEALTHY
+        if run and is_waiting and is_running and self._has_passed(namespec, run):
             self._update(namespec, awaits_readiness=False)
         if run is None or not self.instruction(namespec).has_checks:
             self._set_health(namespec, HealthState.NONE)
