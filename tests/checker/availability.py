@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 
-from supvisors.model import ConciliationStrategy
+from supvisors.model import ConciliationStrategy, StartingStrategy
 from tests.checker.causes import Causes, stops_application
 from tests.checker.convergence import is_held_up
 from tests.checker.failures import RESTARTING, conciliations
@@ -107,7 +107,8 @@ def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:
     """Return the allowed hosts on which a service can work."""
     sick = cluster.sick_hosts(slot, at_s)
     hosts = cluster.fitting_hosts(slot, at_s, sick)
-    if not (sick and cluster.is_colocated(slot)):
+    is_local = cluster.starting_strategy(slot) is StartingStrategy.LOCAL  # it never moves
+    if is_local or not (sick and cluster.is_colocated(slot)):
         return hosts
     members = cluster.members(slot.application)
     if not slot.rule.required:  # its application does not move for it

@@ -98,6 +98,8 @@ def _unfinished_slot(
             command.action in RESTART_ACTIONS
             and run.ending is Ending.STOPPED_BY_AGENT
             and not _has_restarted(slot, command, at_s)
+            # An earlier stop that was waiting for its turn still applies with start sequence 0.
+            and (slot.rule.start_sequence > 0 or not slot.stopped.possibly_set(command.issued_s))
             and not cluster.timeline.is_disturbed(run.host, command.issued_s, at_s)
         ):
             yield run, f"{slot} had not started again"

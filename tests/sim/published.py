@@ -240,7 +240,10 @@ class PublishedCheck:
                 copies = {n: set(_copies_since(h, (key[0], name), since_s)) for n, h in hosts}
                 if not _is_always_ready(_Process(copies, other, is_managed=True)):
                     return True
-        if rule.requires:
+        # The end of another run can make room, so that the program is about to start.
+        ended = (run.program for run in self._history.runs if since_s <= run.end_s < NEVER)
+        has_room = any(rules.process(*name.split(":")).expected_loading for name in ended)
+        if rule.requires or (rule.expected_loading and has_room):
             return True
         for host in self._hosts.values():
             if len(set(_copies_since(host, key, since_s))) > 1:
