@@ -96,7 +96,20 @@ def _losses_s(cluster: Cluster, run: Run) -> list[float]:
 def rivals(cluster: Cluster, slot: Slot, run: Run) -> list[Run]:
     """Return the other copies that may have seemed alive when the stop of a run began."""
     calm_after = cluster.timeline.calm_after
-    return [o for o in slot.duplicates(run) if o.start_s <= run.stopping_s <= calm_after(o.end_s)]
+    at_s = run.stopping_s
+    # A copy whose host has just lost its power seems alive until that host is declared lost.
+    undetected = [
+        other
+        for other in slot.runs
+        if other.ending is Ending.POWER_LOST
+        and other.end_s <= run.start_s <= at_s < cluster.timeline.next_boot(other.host, other.end_s)
+        and not any(
+            loss.host == other.host and other.end_s <= loss.at_s <= at_s
+            for loss in cluster.history.losses
+        )
+    ]
+    copies = (*slot.duplicates(run), *undetected)
+    return [other for other in copies if other.start_s <= at_s <= calm_after(other.end_s)]
 
 
 def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStrategy]:

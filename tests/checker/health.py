@@ -15,6 +15,8 @@ from tests.checker.slots import Cluster, Slot, ready_s
 #: A host restarts an unhealthy process this many times within the window (docs/health-checks.md).
 HEALTH_RESTARTS_MAX: Final = 5
 HEALTH_RESTART_WINDOW_S: Final = 600.0
+#: A host measures that window with its own clock, which can be fast by this fraction.
+CLOCK_DRIFT: Final = 0.01
 
 
 def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
@@ -127,7 +129,7 @@ def _check_restart_limit(
             for fault in cluster.timeline.faults(kind, run.host)
             if fault.end_s <= at_s
         ]
-        since_s = max([at_s - HEALTH_RESTART_WINDOW_S, *boots_s, *resets_s])
+        since_s = max([at_s - HEALTH_RESTART_WINDOW_S * (1 - CLOCK_DRIFT), *boots_s, *resets_s])
         restarts = (r for each in slot.runs if each.host == run.host for r in each.health_restarts)
         if sum(since_s < each.start_s <= at_s for each in restarts) > HEALTH_RESTARTS_MAX:
             detail = f"{run} was restarted by its host beyond the limit"

@@ -33,7 +33,7 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
         for other in earlier + _earlier_applications(cluster, slot, found):
             if other not in earlier and _is_being_halted(cluster, causes, other, run.start_s):
                 continue
-            why = _in_progress(cluster, other, found, run.start_s)
+            why = _in_progress(cluster, other, found, run.start_s, is_sibling=other in earlier)
             if other in earlier and _is_missing(cluster, other, found, run.start_s):
                 why = why or "had not started"
             if _is_overtaken(cluster, causes, other, run, found):
@@ -144,8 +144,14 @@ def _may_be_stopped(slot: Slot, found: list[Cause], since_s: float, at_s: float)
     )
 
 
-def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> str:
-    """Return in what way the start of a slot is unfinished, or '' if it is not."""
+def _in_progress(
+    cluster: Cluster, slot: Slot, found: list[Cause], at_s: float, *, is_sibling: bool
+) -> str:
+    """Return in what way the start of a slot is unfinished, or '' if it is not.
+
+    Args:
+        is_sibling: the later program is in the same application, so that a failure can block it.
+    """
     before_s = at_s - cluster.deadlines.message_s
     runs = [run for run in slot.runs if run.start_s < before_s]
     if not runs or runs[-1].origin is not Origin.AGENT or _may_be_stopped(slot, found, at_s, at_s):
@@ -156,7 +162,8 @@ def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) 
     if any(slot.ready_s(each) <= at_s and each.end_s >= run.start_s for each in slot.runs):
         return ""
     if run.is_alive(at_s) and run.stopping_s > at_s:
-        has_failed = slot.overdue_s(run) <= at_s or _is_retried_alone(slot, runs, found)
+        is_passed = not (is_sibling and is_blocking(slot)) and _is_retried(runs, found)
+        has_failed = slot.overdue_s(run) <= at_s or is_passed
         return "" if has_failed else "was still starting"
     hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
     is_interrupted = run.end_s < before_s and run.ending in HOST_ENDINGS
@@ -166,13 +173,13 @@ def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) 
     return ""
 
 
-def _is_retried_alone(slot: Slot, runs: list[Run], found: list[Cause]) -> bool:
-    """Return whether a slot that blocks nothing has had a back-off in this application start.
+def _is_retried(runs: list[Run], found: list[Cause]) -> bool:
+    """Return whether a slot has had a back-off in this application start.
 
-    It has then failed, and its further attempts delay no later program.
+    It has then failed, and its further attempts delay no program that it does not block.
     """
     since_s = max((cause.at_s for cause in found), default=NEVER)
-    return not is_blocking(slot) and any(
+    return any(
         previous.has_failed
         and previous.start_s >= since_s
         and run.start_s - previous.end_s >= back_off_s(1) * PAUSE_TOLERANCE

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from supvisors.core.records import ApplicationRecord
+from supvisors.core.records import ApplicationRecord, pattern_scope
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 
@@ -28,7 +28,7 @@ class Durability:
         for agent in (host.agent for host in self._hosts.values()):
             if agent is not None and agent.core.table.is_writable and agent not in self._pending:
                 self._count += 1
-                record = ApplicationRecord(f"probe{self._count}")
+                record = ApplicationRecord(pattern_scope(f"probe{self._count}"))  # is never deleted
                 agent.core.table.write(record)
                 self._pending[agent] = record, _epoch_of(agent)
 

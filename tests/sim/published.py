@@ -380,7 +380,7 @@ class PublishedCheck:
             is_unheard = self._has_given_up(agent, name)
             since_s = 0.0 if is_unheard and not is_managed else calm_s
             found = set(_copies_since(host, key, since_s))
-            if is_unheard and not all(map(_is_present, found)):
+            if is_unheard and not (agent.core.table.stored and all(map(_is_present, found))):
                 found.add(Copy())  # the table has only the runs that are alive
             if name != observer and any(map(_is_present, found)):
                 found.update(self._presumed_ends(name, rule, since_s))
