@@ -145,7 +145,7 @@ def _may_be_stopped(slot: Slot, found: list[Cause], since_s: float, at_s: float)
 
 
 def _in_progress(
-    cluster: Cluster, slot: Slot, found: list[Cause], at_s: float, *, is_sibling: bool
+    cluster: Cluster, slot: Slot, found: list[Cause], at_s: float, *, is_sibling: bool = True
 ) -> str:
     """Return in what way the start of a slot is unfinished, or '' if it is not.
 
