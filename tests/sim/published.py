@@ -160,13 +160,16 @@ class PublishedCheck:
         elif held is not None and self._is_overdue(agent):
             self._fail("statuses are published in time", agent.host.address)
         hosts = [output.body for output in sent if isinstance(output.body, AddressStatus)]
-        clients.met.update(h.address_name for h in hosts if h.state is AddressState.RUNNING)
         clients.given_up.update(h.address_name for h in hosts if h.state in DEAD)
         for output in sent:
             if isinstance(output.body, ProcessStatus):
                 self._check_process(agent, output.body)
             elif isinstance(output.body, ApplicationStatus):
                 self._check_application(agent, output.body)
+            elif (
+                isinstance(output.body, AddressStatus) and output.body.state is AddressState.RUNNING
+            ):
+                clients.met.add(output.body.address_name)
 
     def sample(self) -> None:
         """Check that the announced starts have happened. This is called at regular intervals."""
@@ -391,7 +394,7 @@ class PublishedCheck:
         """Return whether an agent has stopped waiting for a host that never reported to it."""
         clients = self._clients[agent.boot]
         waited_s = (self._scheduler.now_s - agent.started_s) * agent.host.setting.clock_rate
-        has_waited = name in clients.given_up or waited_s >= CONFIRM_TIMEOUT_S
+        has_waited = name in clients.given_up or round(waited_s, 3) >= CONFIRM_TIMEOUT_S
         return has_waited and name not in clients.met and name != agent.host.address
 
     def _presumed_ends(self, name: str, rule: ProcessRule, since_s: float) -> Iterator[Copy]:

@@ -532,7 +532,8 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     pause_s = max(pause_s, shortest_s)
     is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
     unhealthy_hosts = assignment.unhealthy_hosts
-    if run.was_unhealthy and must_leave_host(slot, run) and run.address not in unhealthy_hosts:
+    is_exhausted = run.was_unhealthy and run.failures >= HOST_FAILURES_MAX
+    if is_exhausted and run.address not in unhealthy_hosts:
         unhealthy_hosts += (run.address,)
     failures = run.failures if host == run.address and _has_crashed(run) else 0
     return Attempt(
