@@ -603,6 +603,8 @@ class Supervisord:
         program = self._programs[key]
         program.change_count += 1
         exited = Ending.COMPLETED if expected else Ending.CRASHED
+        if self.leaving == "shutdown" and self._workload.program(key).autorestart == "always":
+            exited = Ending.SHUT_DOWN  # only the shutdown keeps it from starting again
         endings = {
             S.STOPPING: program.stop,
             S.STOPPED: program.stop,

@@ -48,6 +48,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         pytest.param("nats", 3663, id="an agent exits early in a shutdown"),
         pytest.param("nats", 5067, id="a failing service restarts its application at the end"),
         pytest.param("nats", 6014, id="only retries of replicas are running"),
+        pytest.param("nats", 7146, id="a halt coincides with the last health restart"),
         pytest.param("star", 207, id="a stopped program is new on a member"),
         pytest.param("star", 405, id="a shutdown during a rolling restart"),
         pytest.param("star", 3658, id="a command is repeated after the quorum has grown"),
