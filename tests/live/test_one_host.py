@@ -188,6 +188,7 @@ def test_per_host_actions_work_through_top(hosts: Cluster, beta: Host) -> None:
             top.wait("q quit", without="✓")
 
         top.run_top("-c", beta.supervisord.conf)
+        top.wait("3/3 hosts")  # a filter that is typed before the snapshot selects no row
         check_every_action(hosts, send)
 
 
