@@ -1110,8 +1110,8 @@ MUTANTS = (
         "is_reset = False and",
     ),
     # A service leaves a sick host.
-    Mutant("status", "sick_host_third_failure", "run.failures >= HOST_FAILURES_MAX", "False"),
-    Mutant("status", "sick_host_second_failure", "run.failures >= HOST_FAILURES_MAX", "True"),
+    Mutant("status", "sick_host_third_failure", "or run.failures >= HOST_FAILURES_MAX", "or False"),
+    Mutant("status", "sick_host_second_failure", "or run.failures >= HOST_FAILURES_MAX", "or True"),
     Mutant("status", "sick_host_unhealthy", " and not run.was_unhealthy", ""),
     Mutant("status", "sick_host_unhealthy_everywhere", "if is_unhealthy_there:", "if False:"),
     Mutant(
