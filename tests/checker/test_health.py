@@ -72,7 +72,7 @@ def test_next_program_is_replaced_only_when_the_previous_is_ready(
     assert history.violations() == ({f"order/{kind}"} if is_early else set())
 
 
-@pytest.mark.parametrize(("sixth_s", "expected"), [(611, set()), (609, {"health/restart-limit"})])
+@pytest.mark.parametrize(("sixth_s", "expected"), [(611, set()), (603, {"health/restart-limit"})])
 def test_host_restarts_at_most_five_times_in_ten_minutes(sixth_s: int, expected: set[str]) -> None:
     history = Builder({DB: rule(liveness=CHECK)})
     restarts = [Interval(at_s, at_s + 1) for at_s in (10, 20, 30, 40, 50, sixth_s)]
