@@ -118,8 +118,12 @@ class Log:
 
 
 def line(reason: str, facts: Facts) -> str:
-    """Format a log message and its facts as one line: `reason name=value …`."""
-    return " ".join([printable(reason), *(f"{name}={_value(value)}" for name, value in facts)])
+    """Format a log message and its facts as one line: `reason name=value …`.
+
+    Facts whose value is None or '' are left out.
+    """
+    pairs = (f"{name}={_value(value)}" for name, value in facts if value not in (None, ""))
+    return " ".join([printable(reason), *pairs])
 
 
 def _value(value: object) -> str:

@@ -55,6 +55,7 @@ class ProcessChangeHandler:
     def __init__(
         self, shared: Shared, sequencer: EventSequencer, observer: ProcessObserver
     ) -> None:
+        self._local = shared.addresses.local
         self._processes = shared.processes
         self.sequencer = sequencer
         self._publisher = shared.publisher
@@ -120,6 +121,8 @@ class ProcessChangeHandler:
         """Apply and publish one state change of a process."""
         process, before = self._processes.change(address, change)
         self._note_change(address, change, before)
+        if address is self._local:
+            self._note_failure(process, change)
         info = process.infos[address]
         state = info.state
         address.stream.number = change.number
@@ -141,6 +144,18 @@ class ProcessChangeHandler:
         self._publisher.process(process)
         self._publisher.loading(address)
         self._observer.changed(address, process, before, info)
+
+    def _note_failure(self, process: Process, change: ProcessChanged) -> None:
+        is_unwanted = not change.expected or process.rule.keeps_running
+        has_crashed = change.state is ProcessState.EXITED and is_unwanted
+        if has_crashed or change.state in (ProcessState.BACKOFF, ProcessState.FATAL):
+            self._outbox.note(
+                "process failed",
+                ("process", process.namespec),
+                ("state", change.state.name),
+                *(_facts_of(change.exit) if change.exit is not None else ()),
+                level="warn",
+            )
 
     def _note_change(
         self, address: Address, change: ProcessChanged, before: ProcessInfo | None
