@@ -2,15 +2,24 @@
 
 from __future__ import annotations
 
+import os
+import re
+import shutil
 from collections.abc import Iterator
+from typing import Any, Final
 
-from supvisors.cli.conf.places import problem_at
+from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.model import Check, CheckKind, namespec
 from supvisors.plugin.config_hook import CHECK_PREFIX, check_command
 from supvisors.rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, join
+
+#: The usual ways in which a command gives up the rights of root.
+_CHANGES_USER: Final = re.compile(
+    r"\b(su|sudo|runuser|setpriv|setuidgid|chpst|gosu|su-exec)\s|\s--(user|uid)[=\s]"
+)
 
 
 def health_check_errors(reading: ParsedConf, rules: ClusterRules) -> list[ConfigProblem]:
@@ -48,10 +57,50 @@ def _problem(reading: ParsedConf, process: str, check: Check) -> tuple[str, str]
     return None
 
 
-def ignored_check_options(reading: ParsedConf) -> Iterator[ConfigProblem]:
-    """Yield a warning for each unknown option in a `[supvisors_check:NAME]` section."""
+def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
+    """Yield the warnings about `[supvisors_check:NAME]` sections."""
     hint = "Remove it. The only option is command; period and timeout belong in the rules"
     for name, section in reading.checks.items():
         for option in (each for each in section.options if each != "command"):
             problem = "this unknown option is ignored"
             yield problem_at(reading, CHECK_PREFIX + name, option, problem, hint)
+    found: dict[tuple[str, str, str], str] = {}
+    for process, config in reading.configs.items():
+        rule = rules.process(*process.split(":"))
+        for check in filter(None, (rule.readiness, rule.liveness)):
+            argv, _ = check_command(reading.checks, check.target)
+            if check.kind is CheckKind.EXEC and argv:
+                for problem, hint in _command_problems(reading, argv, config):
+                    found.setdefault((check.target, problem, hint), process)
+    for (name, problem, hint), process in found.items():
+        text = f"the check of {process} {problem}"
+        yield problem_at(reading, CHECK_PREFIX + name, "command", text, hint)
+
+
+def _command_problems(
+    reading: ParsedConf, argv: list[str], config: Any
+) -> Iterator[tuple[str, str]]:
+    """Yield each problem of a command, and its hint, for a program's `ProcessConfig`."""
+    inherited = config.options.environ_expansions.get("ENV_PATH", os.defpath)
+    path = (config.environment or {}).get("PATH", inherited)
+    places = [""] if "/" in argv[0] else path.split(os.pathsep)
+    if not any(shutil.which(os.path.join(config.directory or ".", p, argv[0])) for p in places):
+        yield (
+            "cannot run, because its command is missing or not executable",
+            "Install it, or give its absolute path",
+        )
+    agent = reading.configs.get("supvisors:supvisors")
+    agent_uid = agent.uid if agent is not None else None
+    if agent_uid and config.uid not in (None, 0, agent_uid):
+        yield (
+            "would run as the agent's user, who has more rights than the program",
+            "Run the agent as root, so that it can change to the program's user, or use another "
+            "type of check",
+        )
+    is_root = not config.uid and value_of(reading, "supervisord", "user") in ("", "root", "0")
+    is_dropped = _CHANGES_USER.search(config.command) and not _CHANGES_USER.search(f"{argv[0]} ")
+    if is_root and is_dropped:
+        yield (
+            "would run with more rights than the program, whose command changes its user",
+            "Set the option user in the program's section instead",
+        )

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.cli.conf.health_checks import health_check_errors, ignored_check_options
+from supvisors.cli.conf.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
@@ -293,7 +293,7 @@ def check_rules_files(
             *health_check_errors(reading, rules),
         )
         warnings += in_file_order((*mismatches, *found.warnings))
-        warnings += (*_autostarted(reading, rules), *ignored_check_options(reading))
+        warnings += (*_autostarted(reading, rules), *check_command_warnings(reading, rules))
     return RulesFindings(None if errors else rules, errors, warnings)
 
 

@@ -71,6 +71,7 @@ class ParsedConf:
         collected: the expanded options of `[supvisors]`.
         http_sections: the options of the Supvisors HTTP server and its hooks, by section.
         checks: the options of each `[supvisors_check:NAME]` section, by NAME.
+        configs: Supervisor's `ProcessConfig` of each process, by namespec.
         without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
         indexes: the index of each process for `#` and `@`, by namespec.
@@ -89,6 +90,7 @@ class ParsedConf:
     collected: ExpandedOptions
     http_sections: dict[str, dict[str, Any]]
     checks: dict[str, ExpandedOptions]
+    configs: dict[str, Any]
     without_log_file: frozenset[str]
     identifier: str
     processes: dict[str, tuple[str, ...]]
@@ -135,6 +137,7 @@ def read(file: str, *, added: str = "") -> ParsedConf:
         collected=reader.collected(),
         http_sections=reader.http_sections(),
         checks=reader.checks(),
+        configs=reader.configs,
         without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
@@ -213,6 +216,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self.errors: list[SupervisorError] = []
         self.indexes: dict[str, int] = {}
         self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
+        self.configs: dict[str, Any] = {}
         self.without_log_file: set[str] = set()
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
@@ -314,6 +318,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         for config in configs:
             index = process_index(config.name, index_of(config))
             self.indexes[namespec(group_name, config.name)] = index
+            self.configs[namespec(group_name, config.name)] = config
             if not any(map(_is_log_file, (config.stdout_logfile, config.stderr_logfile))):
                 self.without_log_file.add(namespec(group_name, config.name))
         if names := tuple(config.name for config in configs if config.autostart):
