@@ -22,7 +22,7 @@ from supvisors.runs import hide_url_secrets
 
 #: These get one line for each of their entries.
 _EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})
-_SENSITIVE: Final = frozenset({"arguments", "error"})
+_SENSITIVE: Final = frozenset({"arguments", "error", "headers"})
 
 
 class DumpError(ValueError):

@@ -374,6 +374,10 @@ class Distribution(StrEnum):
     SINGLE_NODE = "SINGLE_NODE"
 
 
+#: The default time that a program with a readiness or liveness check has for its start.
+START_ALLOWANCE_S: Final = 60
+
+
 class CheckKind(StrEnum):
     """The type of a health check. Each value is the name of an attribute in the rules file."""
 
@@ -396,16 +400,19 @@ class Check:
         period_s: the time from the end of one attempt to the next. For WATCHDOG, the interval at
             which the process must send `WATCHDOG=1`.
         timeout_s: an attempt fails after this time.
-        within_s: for readiness, the time from the spawn until the process is LATE.
+        within_s: for readiness, the time from the spawn until the process is LATE. For liveness,
+            the start allowance, or 0 if the rule does not set one.
         failures: for liveness, the number of consecutive failed attempts that make it fail.
+        headers: for HTTP, the names and values of request headers. Never publish the values.
     """
 
     kind: CheckKind
     target: str = ""
     period_s: int = 1
     timeout_s: int = 5
-    within_s: int = 60
+    within_s: int = START_ALLOWANCE_S
     failures: int = 3
+    headers: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

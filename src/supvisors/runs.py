@@ -93,6 +93,8 @@ class CheckOutcome(StrEnum):
     LATE = "late"
     #: The readiness check has passed.
     PASSED = "passed"
+    #: The process is no longer ready, because it has sent `RELOADING=1` or `STOPPING=1`.
+    WITHDRAWN = "withdrawn"
     #: The liveness check or the memory limit has failed.
     FAILED = "failed"
     #: The liveness check and the memory limit are satisfied again.
@@ -126,7 +128,7 @@ class Run:
             For `autostart` it is 0.
         round: the master's count of automatic application restarts at the start, otherwise 0.
         is_alive: a process of the run exists, or Supervisor is about to spawn one. After a stop
-            or crash of a managed program with `stopasgroup` or `killasgroup`, every member of the
+            or crash of a managed program with `killasgroup` or health checks, every member of the
             process group counts.
         has_started: it has been RUNNING.
         stopped_at: for STOPPED_LOCALLY, the hybrid timestamp of the stop, otherwise 0.
@@ -251,7 +253,7 @@ class Instruction:
             incarnation, and only then does a local stop prevent a later `autostart`.
         self_fence_s: the rule's `self_fence`. Above 0, only the master may start the program.
         has_checks: it has a readiness check, a liveness check or a memory limit.
-        readiness: the type and target of its readiness check, such as `tcp 127.0.0.1:5432`, or ''.
+        readiness: the type and target of its readiness check, such as `tcp localhost:8080`, or ''.
             The plugin only compares and displays it.
         awaits_notify: the readiness check is `READY=1` on the notify socket.
         watchdog_s: the interval of its `watchdog` check, or 0.

@@ -10,12 +10,12 @@ import asyncio
 import json
 import threading
 from collections.abc import Callable, Iterable
-from concurrent.futures import Future
 from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.startup import StartupError
 from supvisors.model import ProcessInfo
 from supvisors.shared.installation import extra_hint
+from supvisors.system.tasks import in_thread
 
 if TYPE_CHECKING:
     from supvisors.system.statistics import UsageMeter
@@ -69,23 +69,12 @@ class LocalStatistics:
 
     def _start_measurement(self, of_host: bool) -> asyncio.Future[str | Exception]:
         pids = None if of_host else {p.namespec: p.pid for p in self._processes() if p.pid}
-        outcome: Future[str | Exception] = Future()
-        thread = threading.Thread(
-            target=lambda: outcome.set_result(self._measure(pids)), name="statistics", daemon=True
-        )
-        try:
-            thread.start()
-        except RuntimeError as error:  # the system cannot create another thread
-            outcome.set_result(error)
-        return asyncio.wrap_future(outcome)
+        return in_thread(lambda: self._measure(pids))
 
-    def _measure(self, pids: dict[str, int] | None) -> str | Exception:
-        try:
-            from supvisors.system.statistics import UsageMeter
+    def _measure(self, pids: dict[str, int] | None) -> str:
+        from supvisors.system.statistics import UsageMeter
 
-            with self._lock:
-                meter = self._meter or UsageMeter()
-                self._meter = meter
-                return json.dumps(meter.host() if pids is None else meter.processes(pids))
-        except Exception as error:  # noqa: BLE001 - report an unusual /proc instead of exiting
-            return error
+        with self._lock:
+            meter = self._meter or UsageMeter()
+            self._meter = meter
+            return json.dumps(meter.host() if pids is None else meter.processes(pids))

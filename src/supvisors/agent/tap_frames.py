@@ -222,7 +222,7 @@ class ReopenLogFrame(msgspec.Struct, tag="reopen_log"):
 
 
 class TriggerFrame(msgspec.Struct, tag="trigger"):
-    """The plugin's message that a process has sent `WATCHDOG=trigger`."""
+    """The plugin's message that a process has sent more than a ping with sd_notify."""
 
     namespec: str
 

@@ -92,7 +92,7 @@ class TapLink:
 
     Attributes:
         warnings: the plugin's current warnings, for `status`.
-        on_trigger: receives the namespec of each process that sends `WATCHDOG=trigger`.
+        on_trigger: receives the namespec of each process whose watchdog must be evaluated now.
     """
 
     def __init__(

@@ -16,7 +16,12 @@ from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.plugin.command_line import without_command_line
-from supvisors.plugin.config_hook import check_command, process_num_of, section_of
+from supvisors.plugin.config_hook import (
+    check_command,
+    process_num_of,
+    section_of,
+    working_directory,
+)
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
@@ -200,13 +205,11 @@ class SupervisorActions:
             "notify": "lost" if hooks.is_adopted else "none",
             "is_adopted": hooks.is_adopted,
         }
-        if (notify := hooks.notify) is not None:
-            notify.handle_read_event()  # a message may have waited while supervisord was blocked
-            facts["notify"] = "open" if notify.is_reachable() else "lost"
-            facts["watchdog_s"] = notify.watchdog_s
-            facts["pinged_s"] = notify.pinged_s
-            facts["is_ready"] = notify.is_ready
-            facts["is_triggered"] = notify.is_triggered
+        if commands:
+            facts["directory"] = config.directory or working_directory() or "/"
+            facts["environment"] = _environment(hooks)
+        if hooks.notify is not None:
+            facts |= hooks.notify.describe()
         return json.dumps(facts)
 
     def _record_check(self, namespec: str, execution: Any, outcome: str, reason: str) -> None:
@@ -246,6 +249,20 @@ class SupervisorActions:
         if process is None:
             raise RPCError(Faults.BAD_NAME, namespec)
         return process
+
+
+def _environment(hooks: ProcessHooks) -> dict[str, str]:
+    """Return the environment with which Supervisor spawns a process, without that of sd_notify."""
+    from supvisors.plugin.notify_socket import VARIABLES
+
+    config = hooks.process.config
+    variables = {name: value for name, value in os.environ.items() if name not in VARIABLES}
+    variables["SUPERVISOR_ENABLED"] = "1"
+    variables["SUPERVISOR_PROCESS_NAME"] = hooks.name
+    variables["SUPERVISOR_GROUP_NAME"] = hooks.group
+    if url := config.serverurl or config.options.serverurl:
+        variables["SUPERVISOR_SERVER_URL"] = url
+    return {**variables, **(config.environment or {})}
 
 
 def failed(request: dict[str, Any]) -> dict[str, Any]:

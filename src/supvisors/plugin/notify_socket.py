@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import secrets
 import socket
 from collections.abc import Callable
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from supvisors.plugin.guard import Guard
@@ -19,6 +21,61 @@ from supvisors.shared.pid_table_files import NOTIFY_PREFIX
 DATAGRAMS_MAX: Final = 16
 #: The limit of systemd.
 DATAGRAM_BYTES_MAX: Final = 4096
+#: The variables that systemd may have set for supervisord itself.
+VARIABLES: Final = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
+#: Other variables, such as STATUS, affect neither readiness nor the watchdog.
+_ASSIGNMENT: Final = re.compile(
+    "^(READY|RELOADING|STOPPING|WATCHDOG|WATCHDOG_USEC|EXTEND_TIMEOUT_USEC)=(.*)", re.MULTILINE
+)
+
+
+@dataclass(slots=True)
+class Notifications:
+    """The result of a process's messages, which are defined in sd_notify(3).
+
+    Times are in seconds on the socket's clock, and 0 if there was no such message.
+
+    Attributes:
+        watchdog_s: the interval of the watchdog. It is 0 if the watchdog is off.
+        pinged_s: when the watchdog was last reset.
+        paused_s: when `RELOADING=1` or `STOPPING=1` was read, until the next `READY=1`.
+        extended_s: the time before which no timeout expires, because of `EXTEND_TIMEOUT_USEC`.
+        is_ready: `READY=1` was read, possibly before the check was in the rules.
+        is_triggered: `WATCHDOG=trigger` was read.
+        invalid: the name of the last variable that had an invalid value, or ''.
+    """
+
+    watchdog_s: float
+    pinged_s: float = 0.0
+    paused_s: float = 0.0
+    extended_s: float = 0.0
+    is_ready: bool = False
+    is_triggered: bool = False
+    invalid: str = ""
+
+    def apply(self, name: str, value: str, now_s: float) -> None:
+        """Apply one assignment of a message. An invalid value changes only `invalid`."""
+        is_number = value.isdecimal() and len(value) <= len(str(2**64))
+        match name, value:
+            case "READY", "1":
+                self.is_ready = True
+                self.pinged_s = now_s
+                self.paused_s = 0.0
+                self.extended_s = 0.0
+            case "RELOADING" | "STOPPING", "1":
+                self.is_ready = False
+                self.paused_s = self.paused_s or now_s
+            case "WATCHDOG", "1":
+                self.pinged_s = now_s
+            case "WATCHDOG", "trigger":
+                self.is_triggered = True
+            case "WATCHDOG_USEC", _ if is_number:
+                self.watchdog_s = int(value) / 1e6
+                self.pinged_s = self.pinged_s and now_s
+            case "EXTEND_TIMEOUT_USEC", _ if is_number:
+                self.extended_s = now_s + int(value) / 1e6
+            case _:
+                self.invalid = name
 
 
 class NotifySocket:
@@ -26,12 +83,9 @@ class NotifySocket:
 
     Args:
         watchdog_s: the interval that the process receives in `WATCHDOG_USEC`, or 0.
-        clock_s: returns the time for `pinged_s`.
-        on_ready, on_trigger: called for the first `READY=1` and the first `WATCHDOG=trigger`.
-
-    Attributes:
-        pinged_s: when the last `WATCHDOG=1` was read, or 0.
-        is_ready: `READY=1` was read, possibly before the check was in the rules.
+        clock_s: returns the time for `Notifications`.
+        on_readiness: called with each new value of `Notifications.is_ready`.
+        on_news: called for any change other than a ping, at most once between calls of `describe`.
     """
 
     def __init__(
@@ -39,17 +93,15 @@ class NotifySocket:
         guard: Guard,
         watchdog_s: int,
         clock_s: Callable[[], float],
-        on_ready: Callable[[], None],
-        on_trigger: Callable[[], None],
+        on_readiness: Callable[[bool], None],
+        on_news: Callable[[], None],
     ) -> None:
-        self.watchdog_s = watchdog_s
-        self.pinged_s = 0.0
-        self.is_triggered = False
-        self.is_ready = False
+        self.received = Notifications(watchdog_s)
+        self._has_news = False
         self._guard = guard
         self._clock_s = clock_s
-        self._on_ready = on_ready
-        self._on_trigger = on_trigger
+        self._on_readiness = on_readiness
+        self._on_news = on_news
         self._path = ""
         self._sock: socket.socket | None = None
         self._socket_map: dict[int, Any] = {}
@@ -78,18 +130,23 @@ class NotifySocket:
             raise
         socket_map[self._sock.fileno()] = self
 
-    def is_reachable(self) -> bool:
-        """Return whether the socket was created, and no cleaner has removed its file."""
-        return os.path.exists(self._path)
+    def describe(self) -> dict[str, Any]:
+        """Return the fields of `Notifications`, and `notify`, which is 'open' or 'lost'.
+
+        The socket is lost if it could not be created, or if a cleaner has removed its file.
+        """
+        self.handle_read_event()  # a message may have waited while supervisord was blocked
+        self._has_news = False
+        return {**asdict(self.received), "notify": "open" if os.path.exists(self._path) else "lost"}
 
     def export(self) -> None:
         """Set the variables of sd_notify in this process, which must be the forked child."""
-        for name in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"):
-            os.environ.pop(name, None)  # those of supervisord's own systemd unit
+        for name in VARIABLES:
+            os.environ.pop(name, None)
         if self._path:
             os.environ["NOTIFY_SOCKET"] = self._path
-        if self._path and self.watchdog_s:
-            os.environ["WATCHDOG_USEC"] = str(self.watchdog_s * 1_000_000)
+        if self._path and self.received.watchdog_s:
+            os.environ["WATCHDOG_USEC"] = str(round(self.received.watchdog_s * 1e6))
 
     def close(self) -> None:
         if self._sock is not None:
@@ -113,18 +170,19 @@ class NotifySocket:
         while self._sock is not None and self._budget:
             try:
                 # Without a buffer for them, the kernel closes any passed file descriptors.
-                lines = self._sock.recv(DATAGRAM_BYTES_MAX).split(b"\n")
+                message = self._sock.recv(DATAGRAM_BYTES_MAX).decode("ascii", "replace")
             except OSError:
                 return
             self._budget -= 1
-            if b"WATCHDOG=1" in lines:
-                self.pinged_s = self._clock_s()
-            if b"READY=1" in lines and not self.is_ready:
-                self.is_ready = True
-                self._on_ready()
-            if b"WATCHDOG=trigger" in lines and not self.is_triggered:
-                self.is_triggered = True
-                self._on_trigger()
+            before = replace(self.received)
+            now_s = self._clock_s()
+            for name, value in _ASSIGNMENT.findall(message):
+                self.received.apply(name, value, now_s)
+            if self.received.is_ready != before.is_ready:
+                self._on_readiness(self.received.is_ready)
+            if not self._has_news and replace(self.received, pinged_s=before.pinged_s) != before:
+                self._has_news = True
+                self._on_news()
 
     def handle_write_event(self) -> None:
         pass

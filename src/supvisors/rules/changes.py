@@ -57,6 +57,8 @@ def _change(label: str, before: _Rule | None, after: _Rule) -> Iterator[str]:
         yield f"+ {label}: {values}" if values else f"+ {label}"
     elif names:
         yield f"~ {label}: " + ", ".join(f"{name} {old[name]} -> {new[name]}" for name in names)
+    elif before != after:
+        yield f"~ {label}: the value of a header"
 
 
 def _elements(rule: _Rule) -> dict[str, str]:

@@ -18,6 +18,10 @@ if TYPE_CHECKING:
 
 _PORT_MAX: Final = 65535
 _TEXT_MAX: Final = 1000
+_HEADER_MAX: Final = 8000
+_HEADER_NAME: Final = re.compile("[A-Za-z0-9_-]+")
+_HEADER_VALUE: Final = re.compile(f"[ -~]{{1,{_HEADER_MAX}}}")
+_HOST: Final = re.compile(r"(\w[\w.-]*|\[[0-9A-Fa-f:]+\])(:[0-9]+)?")
 #: If a host is a loopback address for both process numbers, it is one for every number.
 _SAMPLE_NUMBERS: Final = (0, 1)
 #: The width is limited, so that an expansion cannot produce a huge text.
@@ -26,11 +30,11 @@ _EXPANSION: Final = re.compile(r"%%|%\(host\)s|%\(process_num\)0?[0-9]?(\.[0-9])
 
 @dataclass(frozen=True, slots=True)
 class _Syntax:
-    """The attributes that one of the two elements allows, and its default period."""
+    """The attributes that one of the two elements allows, and its defaults for `Check`."""
 
     kinds: tuple[CheckKind, ...]
     numbers: tuple[str, ...]
-    period_s: int
+    defaults: Mapping[str, Any]
 
     @property
     def attributes(self) -> tuple[str, ...]:
@@ -40,10 +44,12 @@ class _Syntax:
 _PROBES: Final = (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC)
 CHECK_ELEMENTS: Final = {
     "readiness": _Syntax(
-        (*_PROBES, CheckKind.LOG, CheckKind.NOTIFY), ("period", "timeout", "within"), period_s=1
+        (*_PROBES, CheckKind.LOG, CheckKind.NOTIFY), ("period", "timeout", "within"), {}
     ),
     "liveness": _Syntax(
-        (*_PROBES, CheckKind.WATCHDOG), ("period", "timeout", "failures"), period_s=10
+        (*_PROBES, CheckKind.WATCHDOG),
+        ("period", "timeout", "failures", "within"),
+        {"period_s": 10, "within_s": 0},
     ),
 }
 #: The field of `Check` that each numeric attribute sets.
@@ -65,7 +71,7 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
             f"this element needs exactly one of the check types {', '.join(syntax.kinds)}, but it "
             f"has {' and '.join(kinds) or 'none'}"
         )
-        hint = f'Give one of these attributes, for example: <{element.tag} tcp="5432"/>'
+        hint = f'Give one of these attributes, for example: <{element.tag} tcp="8080"/>'
         diagnostics.add_error(element.line, path, problem, hint, element.text)
     elif element.text:
         problem = "this element has only attributes, and no text"
@@ -81,21 +87,47 @@ def read_check(element: Element, path: str, diagnostics: Diagnostics) -> Check |
                 # An invalid URL or a command can have a password anywhere.
                 shown = "" if name in (CheckKind.HTTP, CheckKind.EXEC) else text
                 diagnostics.add_error(element.line, join(path, name), str(error), hint, shown)
+    headers = _read_headers(element, join(path, "header"), diagnostics)
     if len(diagnostics.problems) > errors_before:
         return None
     if kinds[0] is CheckKind.WATCHDOG:
-        for name in (name for name in syntax.numbers if name in values):
+        for name in (name for name in syntax.numbers if name in values and name != "within"):
             problem = "this attribute is ignored, because one missed watchdog fails liveness"
             diagnostics.add_warning(
                 element.line, join(path, name), problem, "Remove it", element.attributes[name]
             )
-        return Check(CheckKind.WATCHDOG, period_s=values[CheckKind.WATCHDOG])
+        return Check(kinds[0], period_s=values[kinds[0]], within_s=values.get("within", 0))
     numbers = {_FIELDS[name]: values[name] for name in syntax.numbers if name in values}
-    return Check(kinds[0], values[kinds[0]], **{"period_s": syntax.period_s, **numbers})
+    return Check(kinds[0], values[kinds[0]], headers=headers, **{**syntax.defaults, **numbers})
+
+
+def _read_headers(
+    check: Element, path: str, diagnostics: Diagnostics
+) -> tuple[tuple[str, str], ...]:
+    """Return the names and values of a check's headers. No error quotes a header."""
+    headers: dict[str, str] = {}
+    for child in check.children:
+        name = child.attributes.get("name", "").title()
+        if child.tag != "header" or CheckKind.HTTP not in check.attributes:
+            problem = f"<{child.tag}> is not allowed here. Only an http check can contain <header>"
+        elif child.children or len(child.attributes) != 1 or not _HEADER_NAME.fullmatch(name):
+            problem = "a header has only the attribute name, with letters, digits, _ and -"
+        elif not _HEADER_VALUE.fullmatch(child.text):
+            problem = f"the value must have 1 to {_HEADER_MAX} ASCII characters, and no line break"
+        elif name == "Host" and not _HOST.fullmatch(child.text):
+            problem = "the value of Host must have the form HOST or HOST:PORT"
+        elif name in headers:
+            problem = f"{name} is defined twice"
+        else:
+            headers[name] = child.text
+            continue
+        hint = 'Remove it, or use this form: <header name="Host">shop.example.com</header>'
+        diagnostics.add_error(child.line, path, problem, hint)
+    return tuple(headers.items())
 
 
 def _read_tcp(text: str) -> str:
-    target = _template(text if ":" in text else f"127.0.0.1:{text}")
+    target = _template(text if ":" in text else f"localhost:{text}")
     for number in _SAMPLE_NUMBERS:
         host = _sample(target, number).rpartition(":")[0]
         _check_own_host(host.removeprefix("[").removesuffix("]"))
@@ -168,7 +200,7 @@ def _read_notify(text: str) -> str:
 
 _OWN_HOST: Final = "with the host localhost, 127.0.0.1, [::1] or %(host)s"
 _ATTRIBUTES: Final[Mapping[str, ElementKind]] = {
-    "tcp": ElementKind(_read_tcp, f"PORT, or HOST:PORT {_OWN_HOST}", "5432"),
+    "tcp": ElementKind(_read_tcp, f"PORT, or HOST:PORT {_OWN_HOST}", "8080"),
     "http": ElementKind(_read_http, f"a URL {_OWN_HOST}", "http://localhost:8080/health"),
     "exec": ElementKind(
         _read_section_name,
@@ -187,8 +219,14 @@ _ATTRIBUTES: Final[Mapping[str, ElementKind]] = {
 
 
 def attributes_of(check: Check, element: str) -> dict[str, str | int | bool]:
-    """Return the attributes that define a check in a `readiness` or `liveness` element."""
+    """Return the attributes of a `readiness` or `liveness` element, and its headers' names."""
+    attributes: dict[str, str | int | bool]
     if check.kind is CheckKind.WATCHDOG:
-        return {check.kind.value: check.period_s}
-    numbers = {name: getattr(check, _FIELDS[name]) for name in CHECK_ELEMENTS[element].numbers}
-    return {check.kind.value: check.kind is CheckKind.NOTIFY or check.target, **numbers}
+        attributes = {check.kind.value: check.period_s, "within": check.within_s}
+    else:
+        attributes = {
+            check.kind.value: check.kind is CheckKind.NOTIFY or check.target,
+            **{name: getattr(check, _FIELDS[name]) for name in CHECK_ELEMENTS[element].numbers},
+            "headers": ",".join(name for name, _ in check.headers),
+        }
+    return {name: value for name, value in attributes.items() if value}

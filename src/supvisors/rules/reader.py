@@ -204,7 +204,10 @@ class _Reader:
                 continue
             own = join(path, child.tag)
             key = row.field if row else child.tag
-            self._check(child, own, () if row else (*CheckKind, *checks[key].numbers), ())
+            if row:
+                self._check(child, own, (), ())
+            else:  # `read_check` validates the children, which may hold secrets
+                self._check_attributes(child, own, (*CheckKind, *checks[key].numbers))
             if key in lines:
                 self._reject_duplicate(child.line, own, lines[key])
                 continue
@@ -237,17 +240,19 @@ class _Reader:
             self.diagnostics.add_error(element.line, path, problem, row.hint, element.text)
             return None
 
-    def _check(
-        self, element: Element, path: str, attributes: Sequence[str], children: Sequence[str]
-    ) -> None:
-        """Report attributes, children and text that are not allowed in an element."""
+    def _check_attributes(self, element: Element, path: str, attributes: Sequence[str]) -> None:
         for name, value in element.attributes.items():
             if name not in attributes:
                 hint = _misplaced_hint(name, attributes, "attributes")
                 own = join(path or element.tag, name)
-                self.diagnostics.add_error(
-                    element.line, own, "this attribute is not allowed here", hint, value
-                )
+                problem = "this attribute is not allowed here"
+                self.diagnostics.add_error(element.line, own, problem, hint, _shown(name, value))
+
+    def _check(
+        self, element: Element, path: str, attributes: Sequence[str], children: Sequence[str]
+    ) -> None:
+        """Report attributes, children and text that are not allowed in an element."""
+        self._check_attributes(element, path, attributes)
         for child in element.children:
             if child.tag not in children:
                 hint = _misplaced_hint(child.tag, children, "elements")
@@ -255,7 +260,7 @@ class _Reader:
                     hint = "Use <requires> to wait for it, or <start_sequence> for ordering only"
                 problem = "this element is not allowed here"
                 self.diagnostics.add_error(
-                    child.line, join(path, child.tag), problem, hint, child.text
+                    child.line, join(path, child.tag), problem, hint, _shown(child.tag, child.text)
                 )
         if children and element.text:
             problem = "text is not allowed between elements"
@@ -290,5 +295,11 @@ def _is_valid_pattern(text: str) -> bool:
     return True
 
 
+def _shown(name: str, value: str) -> str:
+    return "" if name.startswith("header") else value
+
+
 def _misplaced_hint(name: str, known: Sequence[str], what: str) -> str:
+    if name.startswith("header"):
+        return 'Put <header name="NAME">VALUE</header> inside <readiness> or <liveness>'
     return name_hint(name, known, f"allowed {what}") if known else "Remove it"

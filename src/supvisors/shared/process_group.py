@@ -1,15 +1,15 @@
-"""The process group of a program, after its leader has exited."""
+"""The processes that are left of a program after its main process has exited."""
 
 from __future__ import annotations
 
-import contextlib
 import os
 
 from supvisors.shared.pid_table import start_time
+from supvisors.shared.process_tree import ProcessTree, all_pids
 
 
 class ProcessGroup:
-    """The remaining members of one process group.
+    """The remaining members of one process group, and any descendants that were added.
 
     The kernel does not reuse the ID while the group has members. Use an instance only until
     `has_members` returns False, and call that often.
@@ -18,34 +18,57 @@ class ProcessGroup:
     def __init__(self, group_id: int) -> None:
         self._id = group_id
         self._member = 0
+        self._is_empty = False
+        #: The start time of each added descendant, by PID.
+        self._outsiders: dict[int, int] = {}
+
+    def add_descendants(self, tree: ProcessTree) -> None:
+        """Add the descendants that have left the group. Only a living parent leads to them."""
+        family = tree.family(*self._live_outsiders(), *([self._id] if self._has_group() else []))
+        self._outsiders = {each.pid: each.started for each in family if each.group_id != self._id}
 
     def exists(self) -> bool:
-        """Return whether the group has a process that we may signal, even a zombie."""
-        try:
-            os.killpg(self._id, 0)
-        except OSError:
-            return False
-        return True
+        """Return whether there is a process that we may signal, even a zombie in the group."""
+        return self._has_group() or bool(self._live_outsiders())
 
     def has_members(self) -> bool:
         """Return whether a member still runs.
 
         Zombies do not count, because the first process of a container may never reap them.
         """
-        if not self.exists():
-            return False
-        if not (self._member and self._is_member(self._member)):
-            pids = (int(name) for name in os.listdir("/proc") if name.isdigit())
-            self._member = next(filter(self._is_member, pids), 0)
-        return self._member != 0
+        if not self._has_group():
+            self._member = 0
+        elif not (self._member and self._is_member(self._member)):
+            self._member = next(filter(self._is_member, all_pids()), 0)
+        return bool(self._member or self._live_outsiders())
 
-    def send(self, signal_number: int) -> None:
-        """Send a signal to all members, if there are any."""
-        with contextlib.suppress(OSError):
-            os.killpg(self._id, signal_number)
+    def send(self, signal_number: int, *, skips_group: bool = False) -> None:
+        """Send a signal to all members, or with `skips_group` only to the added descendants."""
+        if not skips_group and self._has_group():
+            _send(-self._id, signal_number)
+        for pid in self._live_outsiders():
+            _send(pid, signal_number)
+
+    def _has_group(self) -> bool:
+        # Once the group is empty, its ID may belong to another program.
+        self._is_empty = self._is_empty or not _send(-self._id, 0)
+        return not self._is_empty
+
+    def _live_outsiders(self) -> list[int]:
+        known = self._outsiders.items()
+        return [pid for pid, started in known if start_time(pid) == started and _send(pid, 0)]
 
     def _is_member(self, pid: int) -> bool:
         try:
             return os.getpgid(pid) == self._id and start_time(pid) is not None
         except OSError:
             return False
+
+
+def _send(pid: int, signal_number: int) -> bool:
+    """Signal a process, or a group if `pid` is negative; return whether that was possible."""
+    try:
+        os.kill(pid, signal_number)
+    except OSError:
+        return False
+    return True

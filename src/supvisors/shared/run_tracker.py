@@ -507,6 +507,8 @@ class RunTracker:
         match outcome:
             case CheckOutcome.PASSED if not run.has_passed:
                 self._update(namespec, has_passed=True)
+            case CheckOutcome.WITHDRAWN if run.has_passed:
+                self._update(namespec, has_passed=False)
             case CheckOutcome.PENDING if is_waiting and health is HealthState.WAITING:
                 self._set_health(namespec, HealthState.WAITING, reason)
             case CheckOutcome.LATE if is_waiting:

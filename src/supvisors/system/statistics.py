@@ -1,4 +1,4 @@
-"""Measures the resource usage of this host and its processes with psutil.
+"""Measures the resource usage of this host and its processes.
 
 Rates are measured since the previous sample, or over `WINDOW_S` if there is no recent sample.
 """
@@ -9,15 +9,15 @@ import contextlib
 import math
 import os
 import time
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
-from functools import partial
 from typing import Final, Generic, NamedTuple, TypeVar
 
 import psutil
 
 from supvisors.api.results import DiskBody, HostStatistics, ProcessStatistics
+from supvisors.shared.process_tree import ProcessStat, ProcessTree
 from supvisors.system import cgroup
+from supvisors.system.memory import measure_memory
 
 #: The shortest time over which a rate is measured, and the longest.
 WINDOW_S: Final = 0.5
@@ -31,15 +31,7 @@ _Value = TypeVar("_Value")
 _Pair = tuple[float, float]
 
 
-class _Usage(NamedTuple):
-    pid: int
-    parent: int
-    cpu_s: float
-
-
-class _Pss(NamedTuple):
-    """A proportional set size, which divides each shared page among the processes that map it."""
-
+class _Size(NamedTuple):
     measured_s: float
     size_bytes: int | None
 
@@ -79,8 +71,8 @@ class UsageMeter:
 
     def __init__(self) -> None:
         self._host = _Window(_host_counters)
-        self._processes = _Window(_process_counters)
-        self._pss: dict[int, _Pss] = {}
+        self._processes = _Window(ProcessTree)
+        self._sizes: dict[int, _Size] = {}
 
     def host(self) -> HostStatistics:
         """Return the resource usage of this host, or of the cgroup that limits this process.
@@ -130,45 +122,33 @@ class UsageMeter:
             pids: namespec -> PID.
         """
         before, after, window_s = self._processes.measure()
-        old = _families(before, pids)
-        new = _families(after, pids)
-        self._refresh_pss([each.pid for family in new.values() for each in family])
+        families = {pid: after.family(pid) for pid in pids.values()}
+        used_s = {pid: _cpu_s(families[pid]) - _cpu_s(before.family(pid)) for pid in families}
+        self._refresh_sizes(families)
         return [
             ProcessStatistics(
                 date_ms=time.time_ns() // 1_000_000,
                 namespec=name,
-                pid=pids[name],
+                pid=pid,
                 children=len(family) - 1,
-                cpu_percent=round(100 * max(0, _cpu_s(family) - _cpu_s(old[name])) / window_s, 1),
-                memory_bytes=self._memory_bytes(family),
+                cpu_percent=round(100 * max(0, used_s[pid]) / window_s, 1),
+                memory_bytes=self._sizes[pid].size_bytes
+                or measure_memory(family, is_quick=True).size_bytes,
             )
-            for name, family in sorted(new.items())
-            if family
+            for name, pid in sorted(pids.items())
+            if (family := families[pid])
         ]
 
-    def _refresh_pss(self, pids: list[int]) -> None:
-        """Measure the proportional set sizes for at most `PSS_BUDGET_S`, the oldest first."""
+    def _refresh_sizes(self, families: Mapping[int, list[ProcessStat]]) -> None:
+        """Measure the memory of programs for about `PSS_BUDGET_S`, the oldest figure first."""
         began_s = time.monotonic()
-        self._pss = {pid: self._pss.get(pid, _Pss(-math.inf, None)) for pid in pids}
-        for pid in sorted(pids, key=lambda pid: self._pss[pid].measured_s):
+        sizes = {pid: self._sizes.get(pid, _Size(-math.inf, None)) for pid in families}
+        for pid in sorted(families, key=lambda pid: sizes[pid].measured_s):
             now_s = time.monotonic()
-            if now_s > began_s + PSS_BUDGET_S or self._pss[pid].measured_s > began_s - WINDOW_S:
+            if now_s > began_s + PSS_BUDGET_S or sizes[pid].measured_s > began_s - WINDOW_S:
                 break
-            self._pss[pid] = _Pss(now_s, _optional(partial(_pss_bytes, pid)))
-
-    def _memory_bytes(self, family: list[_Usage]) -> int:
-        """Return the memory of a process and its descendants, with shared pages counted once."""
-        total = 0
-        shared = 0
-        for each in family:
-            if (pss := self._pss[each.pid].size_bytes) is not None:
-                total += pss
-            elif (resident := _optional(partial(_resident_bytes, each.pid))) is not None:
-                # Reading the PSS needs the permission to trace the process. Without it, we can
-                # determine only which pages belong to files and shared memory.
-                total += resident[0]
-                shared = max(shared, resident[1])
-        return total + shared
+            sizes[pid] = _Size(now_s, measure_memory(families[pid]).size_bytes)
+        self._sizes = sizes
 
 
 def _optional(read: Callable[[], _Value]) -> _Value | None:
@@ -241,43 +221,5 @@ def _disks() -> Iterator[DiskBody]:
             yield DiskBody(path=path, used_bytes=usage.used, total_bytes=usage.used + usage.free)
 
 
-def _process_counters() -> dict[int, _Usage]:
-    found = (_optional(partial(_process_usage, pid)) for pid in psutil.pids())
-    return {usage.pid: usage for usage in found if usage is not None}
-
-
-def _process_usage(pid: int) -> _Usage:
-    process = psutil.Process(pid)
-    with process.oneshot():
-        cpu = process.cpu_times()
-        cpu_s = cpu.user + cpu.system + cpu.children_user + cpu.children_system
-        return _Usage(pid, process.ppid(), cpu_s)
-
-
-def _pss_bytes(pid: int) -> int | None:
-    # A masked file reads as 0, which is impossible for a process that is alive.
-    return psutil.Process(pid).memory_full_info().pss or None
-
-
-def _resident_bytes(pid: int) -> tuple[int, int]:
-    """Return the resident anonymous memory, and the resident files and shared memory."""
-    memory = psutil.Process(pid).memory_info()
-    return memory.rss - memory.shared, memory.shared
-
-
-def _families(table: Mapping[int, _Usage], pids: Mapping[str, int]) -> dict[str, list[_Usage]]:
-    children = defaultdict(list)
-    for pid, usage in table.items():
-        children[usage.parent].append(pid)
-    families: dict[str, list[_Usage]] = {name: [] for name in pids}
-    for name, root in pids.items():
-        waiting = [root] if root in table else []
-        while waiting:
-            pid = waiting.pop()
-            families[name].append(table[pid])
-            waiting += children.pop(pid, [])
-    return families
-
-
-def _cpu_s(family: list[_Usage]) -> float:
+def _cpu_s(family: list[ProcessStat]) -> float:
     return sum(each.cpu_s for each in family)

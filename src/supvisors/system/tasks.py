@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
-from typing import Any
+import threading
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from typing import Any, TypeVar
+
+_Result = TypeVar("_Result")
 
 
 def start_task(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -14,3 +18,24 @@ def start_task(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     # not happen while its owner holds a reference.
     task.add_done_callback(lambda done: done.cancelled() or done.result())
     return task
+
+
+def in_thread(work: Callable[[], _Result]) -> asyncio.Future[_Result | Exception]:
+    """Run a function in a new thread; return a future for its result, or for what it raises.
+
+    Unlike with `asyncio.to_thread`, a call that hangs delays neither other calls nor our exit.
+    """
+    outcome: Future[_Result | Exception] = Future()
+    outcome.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            outcome.set_result(work())
+        except Exception as error:  # noqa: BLE001 - the caller reports it
+            outcome.set_result(error)
+
+    try:
+        threading.Thread(target=run, daemon=True).start()
+    except RuntimeError as error:  # the system cannot create another thread
+        outcome.set_result(error)
+    return asyncio.wrap_future(outcome)

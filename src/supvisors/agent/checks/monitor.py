@@ -13,6 +13,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import math
+import re
 import time
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
@@ -23,12 +25,13 @@ import msgspec
 
 from supvisors.agent.checks.probes import (
     AttemptError,
-    MemorySampler,
+    MemoryProbe,
     probe_command,
     probe_http,
     probe_tcp,
 )
 from supvisors.agent.checks.schedule import (
+    GRID_S,
     FailureCounts,
     PauseDetector,
     aligned_delay_s,
@@ -37,7 +40,7 @@ from supvisors.agent.checks.schedule import (
 from supvisors.agent.local_actions import Supervisord
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
-from supvisors.model import Check, CheckKind, ProcessRule
+from supvisors.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.runs import CheckOutcome, HealthState, Run, hide_url_secrets
 from supvisors.shared.run_tracker import ERROR_LENGTH_MAX
 from supvisors.system.file_limit import has_spare_files
@@ -52,9 +55,18 @@ WATCHDOG_GRACE_S: Final = 0.5
 #: The delay before a request that supervisord could not serve is repeated.
 RETRY_S: Final = 1.0
 LOG_PIECE_BYTES: Final = 64 * 1024
-_MB: Final = 1024 * 1024
+#: Colours and other control sequences, links, and the character set codes that `tput sgr0` writes.
+_TERMINAL_CODE: Final = re.compile(
+    r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\a\x1b]*(?:\a|\x1b\\)|\x1b\([0-~]|\x0f"
+)
+#: The room for an unfinished terminal code at the end of a piece of a log.
+_CODE_LENGTH_MAX: Final = 256
 _SOCKET_LOST: Final = (
     "the notify socket of the process is lost or could not be created. Hint: restart the process"
+)
+_INVALID_MESSAGE: Final = (
+    "{} has sent {} with an invalid value, which its checks ignore. Hint: correct the program; "
+    "sd_notify(3) lists the valid values"
 )
 _OUTPUT_LOST: Final = (
     "the output of the process was lost when its supervisord died. Hint: restart the process"
@@ -62,9 +74,6 @@ _OUTPUT_LOST: Final = (
 _NO_SPARE_FILES: Final = (
     "the agent is close to its limit on open files. Hint: raise minfds in [supervisord], and "
     "restart supervisord"
-)
-_NOT_IN_PROC: Final = (
-    "the process is not visible in /proc. Hint: let the agent's user bypass the option hidepid"
 )
 
 
@@ -85,13 +94,15 @@ class ExecutionFacts(msgspec.Struct):
     commands: dict[str, tuple[list[str], str]]
     notify: Literal["none", "open", "lost"]
     is_adopted: bool
-    watchdog_s: int = 0
+    directory: str = "/"
+    environment: dict[str, str] = {}
+    watchdog_s: float = 0.0
     pinged_s: float = 0.0
+    paused_s: float = 0.0
+    extended_s: float = 0.0
+    invalid: str = ""
     is_ready: bool = False
     is_triggered: bool = False
-
-
-_decode_facts: Final = msgspec.json.Decoder(ExecutionFacts).decode
 
 
 @dataclass(slots=True)
@@ -113,7 +124,7 @@ class Host:
     )
     spawning: asyncio.Lock = field(default_factory=asyncio.Lock)
     pauses: PauseDetector = field(default_factory=lambda: PauseDetector(now_s()))
-    memory: MemorySampler = field(default_factory=MemorySampler)
+    memory: MemoryProbe = field(default_factory=MemoryProbe)
 
 
 class Monitor:
@@ -139,6 +150,7 @@ class Monitor:
         self._has_facts = False
         self._is_triggered = asyncio.Event()
         self._is_late = False
+        self._has_been_live = run.health is HealthState.UNHEALTHY
         self._readiness_failure = "no attempt has finished yet"
         self._readiness_tried_s = 0.0
         self._command_results: dict[str, str] = {}
@@ -153,6 +165,7 @@ class Monitor:
             return
         rule = self.rule
         is_waiting = rule.readiness is not None and not run.has_passed
+        self._is_late &= is_waiting
         is_watched = run.health is not HealthState.WAITING
         self._set_task("readiness", self._check_readiness, is_needed=is_waiting)
         self._set_task("within", self._enforce_deadline, is_needed=is_waiting)
@@ -161,7 +174,7 @@ class Monitor:
         self._set_task("restart", self._restart, is_needed=run.health is HealthState.UNHEALTHY)
 
     def trigger(self) -> None:
-        """Evaluate the watchdog now, because the process has sent `WATCHDOG=trigger`."""
+        """Evaluate the watchdog now, because the process has sent more than a ping."""
         self._is_triggered.set()
 
     def close(self) -> None:
@@ -201,11 +214,27 @@ class Monitor:
         commands = [check.target for check in checks if check.kind is CheckKind.EXEC]
         done = await self._request("execution", execution=self.run.execution_id, commands=commands)
         if not done.fault:
-            self._facts = _decode_facts(done.result)
+            # msgspec's own parser rejects an environment that is not valid UTF-8.
+            self._facts = msgspec.convert(json.loads(done.result), ExecutionFacts)
+            if self._facts.invalid:
+                self._warn("notify", _INVALID_MESSAGE.format(self._namespec, self._facts.invalid))
         return not done.fault
+
+    async def _refresh_notifications(self) -> None:
+        if self._facts.notify == "open":
+            await self._refresh_facts()
+
+    def _deadline_s(self, within_s: int) -> float:
+        """Return by when the process must have finished its start, or a reload that it reported."""
+        facts = self._facts
+        return max((facts.paused_s or facts.spawned_s) + within_s, facts.extended_s)
 
     async def _report(self, outcome: CheckOutcome, reason: str = "") -> None:
         execution = self.run.execution_id
+        is_newly_late = outcome is CheckOutcome.LATE and self.run.health is not HealthState.LATE
+        if outcome is CheckOutcome.FAILED or is_newly_late:
+            facts = [("process", self._namespec), ("why", reason)]
+            self._host.log.write("warn", "a health check failed", facts)
         await self._request("check", execution=execution, outcome=outcome, reason=reason)
 
     # --- readiness -------------------------------------------------------------------------
@@ -230,7 +259,11 @@ class Monitor:
     async def _enforce_deadline(self) -> None:
         check = self.rule.readiness
         assert check is not None
-        await asyncio.sleep(self._facts.spawned_s + check.within_s - now_s())
+        while True:
+            await self._refresh_notifications()
+            if (left_s := self._deadline_s(check.within_s) - now_s()) <= 0:
+                break
+            await asyncio.sleep(min(left_s, check.within_s))
         # The process may have become ready while the agent was down, so wait for one attempt.
         while self._readiness_tried_s < self._resumed_s() > now_s() - check.timeout_s:
             await asyncio.sleep(RETRY_S / 10)
@@ -243,7 +276,7 @@ class Monitor:
         result = "has not passed"
         if is_late:
             # A process stays LATE if new rules raise `within`, but it has not missed the new limit.
-            is_over = now_s() >= self._facts.spawned_s + check.within_s or self._is_late
+            is_over = now_s() >= self._deadline_s(check.within_s) or self._is_late
             result += f" within {check.within_s} s" if is_over else " within its previous limit"
         reason = self._reason("readiness", check, f"{result}: {self._readiness_failure}")
         health = HealthState.LATE if is_late else HealthState.WAITING
@@ -258,7 +291,7 @@ class Monitor:
         if check is None:
             return
         if check.kind is CheckKind.WATCHDOG:
-            await self._check_watchdog()
+            await self._check_watchdog(check)
             self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
             return
         delay_s = first_delay_s(self._namespec, check.period_s)
@@ -270,36 +303,56 @@ class Monitor:
                 failure = await self._attempt("liveness", check)
             except AttemptError:
                 self._counts.skip("liveness")
+                continue
+            if failure:
+                await self._refresh_notifications()
+            self._has_been_live |= not failure
+            if failure and began_s < self._allowance_end_s(check):
+                self._counts.skip("liveness")
             else:
                 reason = failure and self._reason("liveness", check, f"failed: {failure}")
                 await self._count("liveness", reason, began_s)
 
-    async def _check_watchdog(self) -> None:
+    def _allowance_end_s(self, check: Check) -> float:
+        """Return the time before which failures of the liveness check do not count."""
+        readiness = self.rule.readiness
+        is_ready = readiness is not None and self.run.has_passed and not check.within_s
+        if (self._has_been_live or is_ready) and not self._facts.paused_s:
+            return self._facts.extended_s
+        default_s = readiness.within_s if readiness is not None else START_ALLOWANCE_S
+        return self._deadline_s(check.within_s or default_s)
+
+    async def _check_watchdog(self, check: Check) -> None:
         """Check the watchdog, and return if the process has no usable notify socket."""
         since_s = now_s()
         while True:
             self._is_triggered.clear()
             began_s = now_s()
-            if not await self._refresh_facts() or not self._facts.watchdog_s:
+            if not await self._refresh_facts() or self._facts.notify == "none":
                 return
             facts = self._facts
             if facts.notify == "lost":
-                self._set_warning("liveness", _SOCKET_LOST)
+                self._set_warning("liveness", "" if facts.is_adopted else _SOCKET_LOST)
                 return
             if self._host.has_unmet_requires(self._namespec):
                 since_s = began_s
-            allowed_s = facts.watchdog_s + WATCHDOG_GRACE_S
+            self._has_been_live |= facts.pinged_s > 0
+            allowed_s = (facts.watchdog_s or math.inf) + WATCHDOG_GRACE_S
             due_s = max(facts.pinged_s, since_s, self._resumed_s()) + allowed_s
+            due_s = max(due_s, self._allowance_end_s(check))
             if facts.is_triggered:
                 await self._count("liveness", "liveness watchdog failed: WATCHDOG=trigger", began_s)
             elif began_s > due_s:
-                reason = f"liveness watchdog failed: no WATCHDOG=1 for {facts.watchdog_s} s"
+                reason = f"liveness watchdog failed: no WATCHDOG=1 for {facts.watchdog_s:g} s"
                 await self._count("liveness", reason, began_s)
             elif began_s <= facts.pinged_s + allowed_s:
                 await self._count("liveness", "", began_s)
             has_failed = facts.is_triggered or began_s > due_s
+            # The first ping ends the allowance, but does not wake this task.
+            delay_s = RETRY_S if has_failed else min(due_s - now_s(), allowed_s)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(RETRY_S if has_failed else due_s - now_s()):
+                async with asyncio.timeout(delay_s):
+                    await asyncio.sleep(GRID_S)  # this limits the cost of a flood of messages
                     await self._is_triggered.wait()
 
     async def _check_memory(self) -> None:
@@ -309,18 +362,13 @@ class Monitor:
             await asyncio.sleep(round_ * MEMORY_PERIOD_S - now_s())
             began_s = now_s()
             try:
-                used_bytes = await self._host.memory.resident_bytes(self._facts.pid, round_)
+                failure = await self._host.memory.probe(self._facts.pid, limit_bytes, round_)
             except AttemptError as error:
                 self._set_warning("memory_limit", str(error))
                 self._counts.skip("memory_limit")
-                continue
-            self._set_warning("memory_limit", _NOT_IN_PROC if used_bytes is None else "")
-            if used_bytes is None:
-                self._counts.skip("memory_limit")
             else:
-                reason = f"memory_limit of {limit_bytes // _MB} MB exceeded: {used_bytes // _MB} MB"
-                is_above = used_bytes > limit_bytes
-                await self._count("memory_limit", reason if is_above else "", began_s)
+                self._set_warning("memory_limit", "")
+                await self._count("memory_limit", failure and f"memory_limit {failure}", began_s)
 
     async def _count(self, element: str, reason: str, began_s: float) -> None:
         """Count a result, which is a success if `reason` is '', and report a change of health."""
@@ -402,7 +450,7 @@ class Monitor:
             case CheckKind.TCP:
                 return await probe_tcp(self._target(check))
             case CheckKind.HTTP:
-                return await probe_http(self._target(check))
+                return await probe_http(self._target(check), check.headers)
             case CheckKind.LOG:
                 return await self._search_logs(check.target)
             case CheckKind.EXEC:
@@ -412,19 +460,20 @@ class Monitor:
         if facts.notify == "lost":
             raise AttemptError(_SOCKET_LOST)
         # The plugin records READY=1 itself. A process that got no socket counts as having passed.
-        return "READY=1 was not received" if facts.notify == "open" else ""
+        since = " since RELOADING=1 or STOPPING=1" if facts.paused_s else ""
+        return f"READY=1 was not received{since}" if facts.notify == "open" else ""
 
     async def _run_command(self, name: str, output: bytearray) -> str:
         facts = self._facts
         argv, problem = facts.commands[name]
-        variables = {
+        variables = facts.environment | {
             "SUPVISORS_PROCESS": self._namespec,
             "SUPVISORS_PROCESS_NUM": str(facts.process_num),
             "SUPVISORS_PID": str(facts.pid),
         }
         try:
             if argv:
-                return await probe_command(argv, variables, facts.uid, output)
+                return await probe_command(argv, variables, facts.directory, facts.uid, output)
         except AttemptError as error:
             problem = str(error)
         raise AttemptError(
@@ -452,10 +501,11 @@ class Monitor:
                 problems[channel] = _log_problem(channel, done.text.removeprefix(f"{done.fault}: "))
                 continue
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
-            searched = piece if has_gap else before + piece
+            searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
             if text in searched:
                 return ""
-            self._log_positions[channel] = offset, file_id, searched[-len(text) :]
+            kept = searched[-len(text) - _CODE_LENGTH_MAX :]
+            self._log_positions[channel] = offset, file_id, kept
             if has_more:
                 pending.append(channel)
         problem = problems.get("stdout") or problems.get("stderr")
@@ -479,11 +529,14 @@ class Monitor:
 
     def _set_warning(self, element: str, problem: str) -> None:
         """Record why the attempts of an element cannot be made, or with '' that they can."""
-        warning = f"{self._namespec} is not checked by {element}: {problem}"
-        if not problem:
+        if problem:
+            self._warn(element, f"{self._namespec} is not checked by {element}: {problem}")
+        else:
             self.warnings.pop(element, None)
-        elif warning != self.warnings.get(element):
-            self.warnings[element] = warning
+
+    def _warn(self, key: str, warning: str) -> None:
+        if warning != self.warnings.get(key):
+            self.warnings[key] = warning
             self._host.log.write("warn", "a health check cannot run", [("why", warning)])
 
 

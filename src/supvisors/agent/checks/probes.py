@@ -17,11 +17,16 @@ import re
 import signal
 import socket
 import ssl
+import string
 import subprocess
-from collections import defaultdict
+import time
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
-from urllib.parse import urlsplit
+from typing import Any, Final, TypeVar
+from urllib.parse import SplitResult, quote, urljoin, urlsplit
+
+from supvisors.shared.process_tree import ProcessStat, ProcessTree, all_pids
+from supvisors.system.memory import Memory, measure_memory
+from supvisors.system.tasks import in_thread
 
 #: How much of the end of a command's output is kept.
 OUTPUT_BYTES: Final = 200
@@ -29,8 +34,12 @@ OUTPUT_BYTES: Final = 200
 _POLL_S: Final = 0.04
 _PIPE_BYTES: Final = 64 * 1024
 _KILL_PASSES_MAX: Final = 10
-#: How many files in /proc are read before other work of the event loop gets a turn.
-_FILES_PER_STEP: Final = 20
+REDIRECTS_MAX: Final = 5
+_REDIRECT_STATUSES: Final = (301, 302, 303, 307, 308)
+_LOOPBACK_NAMES: Final = frozenset({"localhost", "127.0.0.1", "::1"})
+#: The share of a core for exact measurements of programs that stay below their `memory_limit`.
+MEMORY_CPU_SHARE: Final = 0.01
+_MB: Final = 1024 * 1024
 #: These errors show a lack of resources or support on this host, and nothing about the program.
 _LOCAL_ERRNOS: Final = frozenset(
     {
@@ -46,6 +55,8 @@ _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})\s")
 
 #: The sessions that `_kill_session` has yet to look for in /proc.
 _ending_sessions: Final[set[int]] = set()
+
+_Result = TypeVar("_Result")
 
 
 class AttemptError(Exception):
@@ -65,32 +76,67 @@ async def probe_tcp(target: str) -> str:
     return ""
 
 
-async def probe_http(target: str) -> str:
-    """Send a GET request and read only its status; raise `AttemptError` if that cannot be tried."""
-    url = urlsplit(target)
-    is_secure = url.scheme == "https"
-    port = url.netloc.rpartition("]")[2].partition(":")[2] or ("443" if is_secure else "80")
-    path = (url.path or "/") + (f"?{url.query}" if url.query else "")
-    request = (
-        f"GET {path} HTTP/1.1\r\nHost: {url.netloc}\r\nUser-Agent: supvisors\r\n"
-        "Accept: */*\r\nConnection: close\r\n\r\n"
-    )
+async def probe_http(target: str, headers: Sequence[tuple[str, str]] = ()) -> str:
+    """Send a GET request, follow redirects on the same server, and check the final status.
+
+    Args:
+        headers: names and values, which replace the default headers of the same names.
+
+    Raises:
+        AttemptError: the request cannot be tried.
+    """
+    server = urlsplit(target)
+    fields = {"Host": server.netloc, "User-Agent": "supvisors", "Accept": "*/*"}
+    fields |= {name.title(): value for name, value in (("Connection", "close"), *headers)}
+    url = server
     try:
-        reader, writer = await asyncio.open_connection(
-            sock=await _connect(url.hostname or "", port),
-            ssl=_tls_context() if is_secure else None,
-            server_hostname=url.hostname if is_secure else None,
-        )
-        try:
-            writer.write(request.encode())
-            status = await _read_status(reader)
-        finally:
-            writer.transport.abort()
+        for _ in range(REDIRECTS_MAX + 1):
+            status, location = await _get(server, url, fields)
+            if status not in _REDIRECT_STATUSES:
+                return "" if status < 400 else f"status {status}"
+            if not location:
+                return f"status {status} without a Location header"
+            url = urlsplit(urljoin(url.geturl(), location))
+            if not _is_same_server(url, server, fields["Host"]):
+                return "redirected to another host, port or scheme. Hint: check the final URL"
     except OSError as error:
         return _describe(error)
     except (ValueError, EOFError, asyncio.LimitOverrunError):
         return "the response is not HTTP"
-    return "" if 200 <= status < 400 else f"status {status}"
+    return f"more than {REDIRECTS_MAX} redirects. Hint: check a URL that does not redirect"
+
+
+def _is_same_server(url: SplitResult, server: SplitResult, host_header: str) -> bool:
+    """Return whether a URL names the checked server, which may take its name from the request."""
+    named = urlsplit(f"{server.scheme}://{host_header}")
+    names = {server.hostname, named.hostname}
+    if server.hostname in _LOOPBACK_NAMES:
+        names |= _LOOPBACK_NAMES
+    is_own_port = _port(url) in (_port(server), _port(named))
+    return url.scheme == server.scheme and url.hostname in names and is_own_port
+
+
+def _port(url: SplitResult) -> str:
+    default = "443" if url.scheme == "https" else "80"
+    return url.netloc.rpartition("]")[2].partition(":")[2] or default
+
+
+async def _get(server: SplitResult, url: SplitResult, fields: Mapping[str, str]) -> tuple[int, str]:
+    """Request the path of `url` from `server`; return the status, and a redirect's location."""
+    is_secure = server.scheme == "https"
+    path = (url.path or "/") + (f"?{url.query}" if url.query else "")
+    lines = [f"GET {path} HTTP/1.1", *map(": ".join, fields.items()), "", ""]
+    reader, writer = await asyncio.open_connection(
+        sock=await _connect(server.hostname or "", _port(server)),
+        ssl=_tls_context() if is_secure else None,
+        server_hostname=urlsplit(f"//{fields['Host']}").hostname if is_secure else None,
+    )
+    try:
+        writer.write("\r\n".join(lines).encode())
+        status = await _read_status(reader)
+        return status, await _read_location(reader) if status in _REDIRECT_STATUSES else ""
+    finally:
+        writer.transport.abort()
 
 
 async def _read_status(reader: asyncio.StreamReader) -> int:
@@ -101,10 +147,20 @@ async def _read_status(reader: asyncio.StreamReader) -> int:
             break
         if int(match[1]) >= 200:
             return int(match[1])
-        for _ in range(100):
-            if not (await reader.readline()).strip():
-                break
+        await _read_location(reader)
     raise ValueError("no status line")
+
+
+async def _read_location(reader: asyncio.StreamReader) -> str:
+    """Read the headers of a response; return `Location` in a form that is safe to send, or ''."""
+    location = b""
+    for _ in range(100):
+        name, _colon, value = (await reader.readline()).strip().partition(b":")
+        if not name:
+            break
+        if name.lower() == b"location":
+            location = value.strip()
+    return quote(location, safe=string.punctuation)
 
 
 @functools.cache
@@ -180,12 +236,12 @@ def _describe(error: OSError) -> str:
 
 
 async def probe_command(
-    argv: Sequence[str], variables: Mapping[str, str], uid: int, output: bytearray
+    argv: Sequence[str], variables: Mapping[str, str], directory: str, uid: int, output: bytearray
 ) -> str:
     """Run a command in a new session, and kill that session when the command ends or is cancelled.
 
     Args:
-        variables: its environment, apart from PATH.
+        variables: its environment, whose PATH is used to find it.
         uid: the program's user, which applies if the agent runs as root.
         output: receives the end of its stdout and stderr.
 
@@ -198,13 +254,15 @@ async def probe_command(
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            cwd="/",
-            env={"PATH": os.environ.get("PATH", os.defpath), **variables},
+            cwd=directory,
+            env=variables,
             start_new_session=True,
             **_credentials(uid),
         )
     except (OSError, ValueError, KeyError) as error:
         why = _describe(error) if isinstance(error, OSError) else "invalid command or user"
+        if isinstance(error, OSError) and error.filename == directory:
+            why = f"the program's directory: {why}"
         raise AttemptError(f"cannot execute the command ({why})") from error
     assert child.stdout is not None
     reader = _OutputReader(child.stdout.fileno(), output)
@@ -313,7 +371,7 @@ def _kill_groups(groups: set[int]) -> None:
 def _groups_of(sessions: set[int]) -> set[int]:
     groups = set()
     with contextlib.suppress(OSError):
-        for pid in _pids():
+        for pid in all_pids():
             try:
                 if os.getsid(pid) in sessions:
                     groups.add(os.getpgid(pid))
@@ -327,63 +385,61 @@ def _reap(child: subprocess.Popen[bytes]) -> None:
         asyncio.get_running_loop().call_later(_POLL_S, _reap, child)
 
 
-def _pids() -> list[int]:
-    return [int(name) for name in os.listdir("/proc") if name.isdigit()]
-
-
 # --- memory_limit --------------------------------------------------------------------------
 
 
-class MemorySampler:
-    """Measures resident memory. All callers in one round share a single scan of /proc."""
+class MemoryProbe:
+    """Compares the memory of programs with their limits. Each round needs one scan of /proc."""
 
     def __init__(self) -> None:
-        self._lock = asyncio.Lock()
-        self._round = -1
-        self._pages: dict[int, int] = {}
-        self._children: dict[int, list[int]] = {}
+        self._scan: tuple[int, asyncio.Future[ProcessTree | Exception]] | None = None
+        self._resting_count = 0
 
-    async def resident_bytes(self, pid: int, round_: int) -> int | None:
-        """Return the memory of a process and its descendants, or None if it was not found.
+    async def probe(self, pid: int, limit_bytes: int, round_: int) -> str:
+        """Check the memory of a process and its descendants.
 
         Raises:
-            AttemptError: /proc cannot be read.
+            AttemptError: the memory cannot be measured.
         """
-        async with self._lock:
-            if round_ > self._round:
-                try:
-                    await self._scan()
-                except OSError as error:
-                    raise AttemptError(
-                        f"cannot read /proc ({_describe(error)}). Hint: check its mount options, "
-                        "and the agent's limit on open files"
-                    ) from error
-                self._round = round_
-        if pid not in self._pages:
-            return None
-        pages = 0
-        pending = [pid]
-        seen = {pid}  # PIDs can be reused during a scan, which could produce a cycle
-        while pending:
-            parent = pending.pop()
-            pages += self._pages[parent]
-            pending += (each for each in self._children.get(parent, ()) if each not in seen)
-            seen.update(self._children.get(parent, ()))
-        return pages * os.sysconf("SC_PAGE_SIZE")
+        if self._scan is None or round_ > self._scan[0]:
+            self._scan = round_, in_thread(ProcessTree)
+        family = _unless_error(await asyncio.shield(self._scan[1])).family(pid)
+        if not family:
+            raise AttemptError(
+                "the process is not visible in /proc. Hint: let the agent's user bypass the option "
+                "hidepid"
+            )
+        if sum(each.resident_bytes for each in family) <= limit_bytes:
+            return ""  # the exact size, which is costly to measure, can only be lower
+        memory, cost_s = _unless_error(await in_thread(lambda: _measure(family)))
+        if memory.least_bytes > limit_bytes:
+            return f"of {limit_bytes // _MB} MB exceeded: {memory.least_bytes // _MB} MB"
+        if memory.size_bytes > limit_bytes:
+            raise AttemptError(
+                "the agent may not read how much memory its processes share. Hint: run the agent "
+                "as the program's user, or as root with the capability SYS_PTRACE"
+            )
+        await self._rest(cost_s)
+        return ""
 
-    async def _scan(self) -> None:
-        pages = {}
-        children = defaultdict(list)
-        for count, pid in enumerate(_pids()):
-            if count % _FILES_PER_STEP == 0:
-                await asyncio.sleep(0)
-            try:
-                with open(f"/proc/{pid}/stat", "rb", buffering=0) as stream:
-                    fields = stream.read().rpartition(b")")[2].split()
-            except (FileNotFoundError, ProcessLookupError, PermissionError):
-                continue
-            if fields:
-                children[int(fields[1])].append(pid)
-                pages[pid] = int(fields[21])
-        self._pages = pages
-        self._children = children
+    async def _rest(self, cost_s: float) -> None:
+        """Delay a program's next sample, so that all programs share `MEMORY_CPU_SHARE` evenly."""
+        self._resting_count += 1
+        try:
+            await asyncio.sleep(cost_s * self._resting_count / MEMORY_CPU_SHARE)
+        finally:
+            self._resting_count -= 1
+
+
+def _measure(family: list[ProcessStat]) -> tuple[Memory, float]:
+    """Return the memory of some processes, and the CPU time of the calling thread in seconds."""
+    return measure_memory(family), time.thread_time()
+
+
+def _unless_error(outcome: _Result | Exception) -> _Result:
+    if isinstance(outcome, Exception):
+        raise AttemptError(
+            f"cannot read /proc ({outcome}). Hint: check its mount options, and the agent's limits "
+            "on open files and threads"
+        )
+    return outcome

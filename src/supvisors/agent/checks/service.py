@@ -59,7 +59,7 @@ class HealthChecks:
             self._update(self._checked)
 
     def trigger(self, namespec: str) -> None:
-        """Handle `WATCHDOG=trigger` from a process."""
+        """Evaluate the watchdog of a process that has sent more than a ping."""
         if namespec in self._monitors:
             self._monitors[namespec].trigger()
 

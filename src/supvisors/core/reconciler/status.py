@@ -218,6 +218,9 @@ def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
     is_concluded = is_reported and run.phase is not Phase.PENDING and not run.awaits_readiness
     if run.was_late:
         return Status(State.FAILED, Reason.NOT_READY, run.address, run.cause)
+    reported = slot.reported(run)
+    # The host also decides when a first process is LATE, because sd_notify can extend `within`.
+    is_concluded |= is_reported and reported is not None and reported.execution == 1
     if slot.rule.wait_exit or is_concluded:
         return Status(State.STARTING, cause=run.cause)
     deadline_s = slot.changed_s + START_TIMEOUT_S

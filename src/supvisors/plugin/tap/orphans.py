@@ -152,6 +152,7 @@ class Takeover:
             if started is not None:
                 stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""
                 entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
+                entry = replace(entry, killasgroup=entry.killasgroup or has_checks)
                 self._table.change(lambda table: table.add(entry))
         elif state != ProcessStates.RUNNING:
             self._table.change(lambda table: table.remove(process.pid))

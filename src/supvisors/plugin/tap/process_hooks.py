@@ -75,6 +75,7 @@ class ProcessHooks:
         notify: the socket of the current process, if it was spawned with a check that needs one.
         is_adopted: the current process was spawned by an earlier supervisord.
         spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
+        stopped_s: when the last stop began, on `time.monotonic`.
     """
 
     def __init__(
@@ -103,6 +104,8 @@ class ProcessHooks:
         self.notify: NotifySocket | None = None
         self.is_adopted = False
         self.spawned_mono_ns = 0
+        self.stopped_s = 0.0
+        self._is_exit_deferred = False
         self._starting: tuple[int, int] | None = None  # wall and monotonic ns
         self._starting_with_args = False
         self._wait_status: int | None = None
@@ -111,17 +114,17 @@ class ProcessHooks:
         self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
         self._defers_exit = guard.wrap(defers_exit, False)
-        self._override_runs()
+        self._override_spawn()
+        self._override_finish()
         self._override_arguments()
         self._override_causes()
 
-    def _override_runs(self) -> None:
+    def _override_spawn(self) -> None:
         process = self.process
         record_start = self._guard.wrap(self.causes.record_start, None)
         watch_logs = self._guard.wrap(self._watch_logs, None)
         spawn = process.spawn
         spawn_as_child = process._spawn_as_child
-        finish = process.finish
 
         def spawn_with_pid() -> Any:
             if not self._admit_spawn(process):
@@ -141,8 +144,15 @@ class ProcessHooks:
                     self.notify.export()
             return spawn_as_child(*arguments)
 
+        process.spawn = spawn_with_pid
+        process._spawn_as_child = spawn_with_notify_socket
+
+    def _override_finish(self) -> None:
+        finish = self.process.finish
+
         def finish_with_status(pid: int, status: int) -> Any:
             self._wait_status = status
+            self._is_exit_deferred = False
             try:
                 return finish(pid, status)
             finally:
@@ -150,11 +160,10 @@ class ProcessHooks:
 
         def finish_unless_deferred(pid: int, status: int) -> Any:
             finish_now = functools.partial(finish_with_status, pid, status)
-            return None if self._defers_exit(self, pid, status, finish_now) else finish_now()
+            self._is_exit_deferred = self._defers_exit(self, pid, status, finish_now)
+            return None if self._is_exit_deferred else finish_now()
 
-        process.spawn = spawn_with_pid
-        process._spawn_as_child = spawn_with_notify_socket
-        process.finish = finish_unless_deferred
+        self.process.finish = finish_unless_deferred
 
     def _override_arguments(self) -> None:
         process = self.process
@@ -195,7 +204,8 @@ class ProcessHooks:
             return stop()
 
         def automatic_transition() -> Any:
-            return causes.run_automatically(transition)
+            # Supervisor would send SIGKILL to a PID that it has already reaped.
+            return None if self._is_exit_deferred else causes.run_automatically(transition)
 
         process.stop = stop_with_cause
         process.transition = automatic_transition
@@ -272,6 +282,8 @@ class ProcessHooks:
         if self.notify is not None and state not in _SPAWNED_STATES:
             self.notify.close()
             self.notify = None
+        if state == ProcessStates.STOPPING:
+            self.stopped_s = time.monotonic()
         before = self.reported
         causes = self.causes
         leaving = shutdown_cause(self.process.config.options.mood)

@@ -11,7 +11,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Container, Hashable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -30,9 +30,11 @@ from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic
 from supvisors.plugin.wake import Wakeups
 from supvisors.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
 from supvisors.shared.process_group import ProcessGroup
+from supvisors.shared.process_tree import ProcessTree
 from supvisors.shared.run_tracker import Rejection, RunTracker
 
 GROUP_POLL_S: Final = 0.02
+KILL_REPEAT_S: Final = 1.0
 
 _SHUTDOWN_SIGNALS: Final = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGQUIT})
 
@@ -66,14 +68,14 @@ class _Remainder:
     """A process group that has outlived its leader.
 
     Attributes:
+        kill_s: when the group gets SIGKILL, on `time.monotonic`.
         finish: lets Supervisor see the leader's exit, if that has been held back.
-        kill_s: when the group gets SIGKILL, on `time.monotonic`; None if Supervisor sends it.
     """
 
     namespec: str
     group: ProcessGroup
+    kill_s: float
     finish: Callable[[], object] | None = None
-    kill_s: float | None = None
 
 
 def _is_crash(status: int, expected_codes: Container[int]) -> bool:
@@ -94,7 +96,7 @@ class RunControl:
     Args:
         is_connected: returns whether the agent is connected.
         notify_directory: returns the directory for notify sockets, or '' if there is none.
-        on_trigger: called with the namespec of a process that has sent `WATCHDOG=trigger`.
+        on_trigger: called with the namespec of a process whose watchdog must be evaluated now.
     """
 
     def __init__(
@@ -119,7 +121,9 @@ class RunControl:
         self._notify_directory = notify_directory
         self._on_trigger = on_trigger
         #: The processes that were stopped for being UNHEALTHY, and have not been spawned again.
-        self._unhealthy: list[ProcessHooks] = []
+        self._unhealthy: dict[ProcessHooks, ProcessGroup] = {}
+        #: All restarts in one iteration of supervisord's loop share one scan of /proc.
+        self._tree: ProcessTree | None = None
 
     # --- supervisord -----------------------------------------------------------------------
 
@@ -175,6 +179,7 @@ class RunControl:
             self._poll_remainders()
         if self._unhealthy:
             self._respawn_unhealthy()
+        self._tree = None
         self.files.save_stops(self.tracker.local_stops())
 
     def _fence(self) -> None:
@@ -320,6 +325,8 @@ class RunControl:
             return self.tracker.is_active(namespec) or self._begin_run(hooks, None) is None
         if hooks.process.state == ProcessStates.STOPPED:
             return self._autostart(hooks)
+        if self.tracker.instruction(namespec).has_checks and self._has_remainder(namespec):
+            return False  # old workers could hold the port, or pass the new process's checks
         may_continue = self.tracker.respawn(namespec)
         self._check_gone(namespec)
         return may_continue
@@ -352,16 +359,17 @@ class RunControl:
             return
         from supvisors.plugin.notify_socket import NotifySocket
 
-        def on_ready() -> None:
+        def on_readiness(is_ready: bool) -> None:
             run = self.tracker.run(namespec)
             if run is not None and self.tracker.instruction(namespec).awaits_notify:
-                self.tracker.record_check(namespec, run.execution_id, CheckOutcome.PASSED)
+                outcome = CheckOutcome.PASSED if is_ready else CheckOutcome.WITHDRAWN
+                self.tracker.record_check(namespec, run.execution_id, outcome)
 
         hooks.notify = NotifySocket(
             self._guard,
             instruction.watchdog_s,
             _lease_clock_s,
-            on_ready,
+            on_readiness,
             lambda: self._on_trigger(namespec),
         )
         try:
@@ -389,7 +397,8 @@ class RunControl:
         if not self.tracker.restart_unhealthy(hooks.namespec, execution):
             return self.tracker.health_restart_delay_s(hooks.namespec, execution)
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
-        self._unhealthy.append(hooks)
+        self._unhealthy[hooks] = ProcessGroup(hooks.process.pid)
+        self._add_descendants(self._unhealthy[hooks])
         with hooks.causes.attributed_to(run.health_reason):
             hooks.process.stop()
         return None
@@ -404,7 +413,7 @@ class RunControl:
 
     def _respawn_unhealthy(self) -> None:
         for hooks in [each for each in self._unhealthy if not each.process.pid]:
-            self._unhealthy.remove(hooks)
+            del self._unhealthy[hooks]
             namespec = hooks.namespec
             if self.tracker.is_health_restarting(namespec) and self.tracker.respawn(namespec):
                 with hooks.causes.attributed_to(hooks.causes.cause):
@@ -445,7 +454,7 @@ class RunControl:
 
     def _check_gone(self, namespec: str) -> None:
         """Record that a program has no process left, unless its process group still has members."""
-        if all(remainder.namespec != namespec for remainder in self._remainders):
+        if not self._has_remainder(namespec):
             self.tracker.gone(namespec)
 
     # --- process groups --------------------------------------------------------------------
@@ -456,9 +465,12 @@ class RunControl:
         """Handle the rest of a managed program's process group after its leader has exited.
 
         During a stop, the process stays STOPPING until its group is empty. Everything that waits
-        for the stop then waits for the group, and Supervisor kills it after `stopwaitsecs`. After
+        for the stop then waits for the group, which is killed after `stopwaitsecs`. After
         a crash the rest is stopped likewise, because it could otherwise run beside a replacement.
         After any other exit it is left alone: it may be a daemon that the program has started.
+
+        This applies to programs with `killasgroup`, and to those with health checks, which test all
+        of a program's processes. A health restart includes the descendants in other groups.
 
         Args:
             status: the leader's wait status.
@@ -466,37 +478,53 @@ class RunControl:
         Returns:
             whether `finish` is called later, from here.
         """
-        config = hooks.process.config
-        group = ProcessGroup(pid)
+        process = hooks.process
+        config = process.config
+        group = self._unhealthy.get(hooks) or ProcessGroup(pid)
         instruction = self.tracker.instruction(hooks.namespec)
+        is_checked = instruction.has_checks or hooks in self._unhealthy
         # `stopasgroup` implies `killasgroup`.
-        if not (instruction.is_managed and config.killasgroup and group.exists()):
+        if not ((is_checked or (instruction.is_managed and config.killasgroup)) and group.exists()):
             return False
-        is_stopping = bool(hooks.process.state == ProcessStates.STOPPING)
-        if is_stopping:
-            self._remainders.append(_Remainder(hooks.namespec, group, finish=finish))
-        elif _is_crash(status, () if instruction.keeps_running else config.exitcodes):
-            if config.stopasgroup:
-                group.send(config.stopsignal)
-            kill_s = time.monotonic() + config.stopwaitsecs
-            self._remainders.append(_Remainder(hooks.namespec, group, kill_s=kill_s))
+        is_stopping = bool(process.state == ProcessStates.STOPPING)
+        if not (is_stopping or instruction.keeps_running or _is_crash(status, config.exitcodes)):
+            return False
+        if is_checked or config.stopasgroup:
+            group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)
+        kill_s = (hooks.stopped_s if is_stopping else time.monotonic()) + config.stopwaitsecs
+        remainder = _Remainder(hooks.namespec, group, kill_s, finish if is_stopping else None)
+        self._remainders.append(remainder)
         if len(self._remainders) == 1:
             self._schedule_poll()
         return is_stopping
 
+    def _has_remainder(self, namespec: str) -> bool:
+        return any(remainder.namespec == namespec for remainder in self._remainders)
+
+    def _add_descendants(self, group: ProcessGroup) -> None:
+        with suppress(OSError):  # without /proc, the group itself can still be signalled
+            self._tree = self._tree or ProcessTree()
+            group.add_descendants(self._tree)
+
+    def _kill(self, remainder: _Remainder) -> None:
+        if remainder.group in self._unhealthy.values():
+            self._add_descendants(remainder.group)  # it may have forked since the stop began
+        self._guard.log("warn", f"killing the remaining processes of {remainder.namespec}")
+        remainder.group.send(signal.SIGKILL)
+        remainder.kill_s = time.monotonic() + KILL_REPEAT_S
+
     def _poll_remainders(self) -> None:
         for remainder in list(self._remainders):
             if remainder.group.has_members():
-                if remainder.kill_s is not None and time.monotonic() >= remainder.kill_s:
-                    remainder.group.send(signal.SIGKILL)
+                if time.monotonic() >= remainder.kill_s:
+                    self._kill(remainder)
                 continue
             self._remainders.remove(remainder)
             if remainder.finish is not None:
                 remainder.finish()
             elif not self._has_process(remainder.namespec):
                 self._check_gone(remainder.namespec)
-        if self._remainders:
-            self._schedule_poll()
+        self._schedule_poll()  # also after the last one, because `autorestart` may wait for it
 
     def _process(self, namespec: str) -> Any:
         group_name, _, name = namespec.partition(":")

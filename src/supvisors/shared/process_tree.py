@@ -1,0 +1,71 @@
+"""Finds the processes that belong to a program, for statistics, memory limits and restarts."""
+
+from __future__ import annotations
+
+import os
+from collections import defaultdict
+from typing import Final, NamedTuple
+
+_PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
+_TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
+
+
+class ProcessStat(NamedTuple):
+    """One process, as described by /proc/PID/stat; see proc(5).
+
+    Attributes:
+        started: its start time in clock ticks since boot, which detects a reused PID.
+        cpu_s: includes the children that it has reaped.
+    """
+
+    pid: int
+    group_id: int
+    started: int
+    cpu_s: float
+    resident_bytes: int
+
+
+class ProcessTree:
+    """A snapshot of all processes that are visible to this user.
+
+    Raises:
+        OSError: /proc cannot be read.
+    """
+
+    def __init__(self) -> None:
+        self._processes: dict[int, ProcessStat] = {}
+        #: By PID, its children and the members of the process group that it has created.
+        self._related: defaultdict[int, list[int]] = defaultdict(list)
+        for pid in all_pids():
+            try:
+                with open(f"/proc/{pid}/stat", "rb", buffering=0) as stream:
+                    fields = stream.read(4096).rpartition(b")")[2].split()
+            except (FileNotFoundError, ProcessLookupError, PermissionError):
+                continue
+            if fields:
+                group_id = int(fields[2])
+                cpu_s = sum(map(int, fields[11:15])) / _TICKS_PER_S
+                size_bytes = int(fields[21]) * _PAGE_BYTES
+                self._processes[pid] = ProcessStat(
+                    pid, group_id, int(fields[19]), cpu_s, size_bytes
+                )
+                self._related[int(fields[1])].append(pid)
+                self._related[group_id].append(pid)
+
+    def family(self, *pids: int) -> list[ProcessStat]:
+        """Return processes with all their descendants and the members of their process groups.
+
+        The groups add descendants whose parent has exited.
+        """
+        found = set(pids)
+        pending = list(pids)
+        while pending:
+            new = set(self._related.get(pending.pop(), ())) - found
+            found |= new
+            pending += new
+        return [self._processes[pid] for pid in sorted(found) if pid in self._processes]
+
+
+def all_pids() -> list[int]:
+    """Return the PIDs that are visible to this user; raise OSError if /proc cannot be read."""
+    return [int(name) for name in os.listdir("/proc") if name.isdigit()]
