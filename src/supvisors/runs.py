@@ -47,6 +47,8 @@ class Phase(StrEnum):
     COMPLETED = "completed"
     #: It had been RUNNING and has failed, and its host does not restart it or has given up.
     CRASHED = "crashed"
+    #: It has exited, and its host leaves `autorestart` to the master, which knows about `requires`.
+    RESTART_DUE = "restart_due"
     #: It never became RUNNING, or could not be spawned at all.
     START_FAILED = "start_failed"
     #: By Supervisor's own stop command.
@@ -261,6 +263,8 @@ class Instruction:
             `HOST_FAILURES_MAX` failures, the host leaves the next start to the master.
         is_sequenced: it has a start sequence, so no exit during a shutdown is a completion.
         keeps_running: see `ProcessRule.keeps_running`.
+        defers_autorestart: while the agent is connected, a run that has been ready ends as
+            RESTART_DUE instead of continuing with `autorestart`.
     """
 
     namespec: str
@@ -280,6 +284,7 @@ class Instruction:
     counts_failures: bool = False
     is_sequenced: bool = False
     keeps_running: bool = False
+    defers_autorestart: bool = False
 
 
 @dataclass(frozen=True, slots=True)

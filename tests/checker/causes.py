@@ -232,6 +232,8 @@ class Causes:
             boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
             if run.ending in (Ending.START_FAILED, Ending.UPDATED, Ending.UNFINISHED_UPDATE):
                 yield replace(cause, is_retry=run.has_failed)
+            elif run.ending is Ending.RESTART_DUE and slot.rule.requires:
+                yield cause
             elif run.ending in HOST_ENDINGS:
                 is_free = (
                     may_restart(self._cluster, slot, run.end_s) or slot.ready_s(run) > run.end_s

@@ -149,7 +149,7 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
             return not (slot.rule.wait_exit or is_rolling or may_restart(cluster, slot, run.end_s))
         case Ending.POWER_LOST | Ending.SHUT_DOWN:
             return is_back or (run.ending is Ending.POWER_LOST and must_move)
-        case Ending.UPDATED | Ending.UNFINISHED_UPDATE | Ending.FENCED:
+        case Ending.UPDATED | Ending.UNFINISHED_UPDATE | Ending.FENCED | Ending.RESTART_DUE:
             return is_back or must_move  # without a report, the run was lost with its host
         case Ending.STOPPED_BY_AGENT:
             final = {ConciliationStrategy.STOP, ConciliationStrategy.RUNNING_FAILURE}

@@ -235,6 +235,8 @@ class Ending(Enum):
     #: Also an expected exit of a program that is meant to keep running, and a run that its host
     #: ends after repeated failures.
     CRASHED = auto()
+    #: It exited, and its host left `autorestart` to the master because of `requires`.
+    RESTART_DUE = auto()
     START_FAILED = auto()
     STOPPED_BY_AGENT = auto()
     STOPPED_BY_SUPERVISORCTL = auto()

@@ -25,7 +25,7 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
-from supvisors.runs import CheckOutcome, Instructions, ProgramReport, Run, RunCommand
+from supvisors.runs import CheckOutcome, Instructions, Phase, ProgramReport, Run, RunCommand
 from supvisors.shared.run_tracker import RunTracker
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
@@ -605,6 +605,8 @@ class Supervisord:
         exited = Ending.COMPLETED if expected else Ending.CRASHED
         if self.leaving == "shutdown" and self._workload.program(key).autorestart == "always":
             exited = Ending.SHUT_DOWN  # only the shutdown keeps it from starting again
+        if (run := self.runs.run(":".join(key))) and run.phase is Phase.RESTART_DUE:
+            exited = Ending.RESTART_DUE
         endings = {
             S.STOPPING: program.stop,
             S.STOPPED: program.stop,

@@ -51,6 +51,7 @@ class CauseKind(StrEnum):
     RULES = "rules"
     COLD_START = "cold_start"
     CRASH = "crash"
+    AUTORESTART = "autorestart"
     HOST_LOST = "host_lost"
     HOST_SHUT_DOWN = "host_shut_down"
     HOST_RETURNED = "host_returned"

@@ -454,11 +454,19 @@ class RunTracker:
             restarts = autorestarts and not instruction.is_disabled
             if not is_done and not (is_expected and restarts):
                 restarts &= self._count_failure(namespec, self._monotonic_s(), error)
-            if restarts:
+            if restarts and self._defers_autorestart(namespec):
+                self._end(namespec, Phase.RESTART_DUE)
+            elif restarts:
                 self._restarting[namespec] = phase
             else:
                 self._end(namespec, phase)
         return self.is_active(namespec)
+
+    def _defers_autorestart(self, namespec: str) -> bool:
+        # Until a run is ready, its restarts belong to one start, which must be able to time out.
+        run = self.run(namespec)
+        was_ready = run is not None and not run.awaits_readiness
+        return was_ready and self.instruction(namespec).defers_autorestart and self._is_connected()
 
     def _count_failure(self, namespec: str, at_s: float, error: str) -> bool:
         """Record that the process stopped working; return whether this host may restart it."""

@@ -53,6 +53,7 @@ _EVENTS: Final[Mapping[CauseKind, str]] = {
     CauseKind.RULES: "automatic start",
     CauseKind.COLD_START: "automatic start after all directors were down",
     CauseKind.CRASH: "RESTART_PROCESS: {subject} failed on {address}",
+    CauseKind.AUTORESTART: "autorestart: {subject} exited on {address}",
     CauseKind.HOST_LOST: "RESTART_PROCESS: {subject} was lost with {address}",
     CauseKind.HOST_SHUT_DOWN: "RESTART_PROCESS: {subject} ended with the shutdown of {address}",
     CauseKind.HOST_RETURNED: "automatic start after {address} returned",
@@ -285,7 +286,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     reported = slot.reported(slot.run) if slot.run is not None else None
     unplaced = ""
     if status.reason is Reason.NO_HOST_FITS and status.subject:
-        unplaced = no_local_host(cluster, slot, status.subject)
+        unplaced = no_local_host(cluster, slot, status.subject, status.cause)
     elif status.reason is Reason.NO_HOST_FITS:
         unplaced = no_host(cluster, slot, failed_hosts)
     wait_s = math.ceil((status.deadline_s or 0.0) - cluster.now_s)
@@ -438,7 +439,7 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
     if not text and (run := _unready_run(outcome)) and run.health is HealthState.UNHEALTHY:
         text = _UNHEALTHY
     if status.reason is Reason.NO_HOST_FITS and status.subject and status.cause.request:
-        text = _NOT_LOCAL
+        text = _RECOVER if status.cause.kind is CauseKind.AUTORESTART else _NOT_LOCAL
     if text == _RECOVER and status.subject not in cluster.hosts:
         text = _START  # the host was removed from the cluster
     if text == _RECOVER and not set(slot.candidates) - {status.subject}:
@@ -504,10 +505,15 @@ def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) ->
     return f"no host can run it: {listed}"
 
 
-def no_local_host(cluster: Cluster, slot: Slot, host: str) -> str:
-    """Return why a program cannot start on the only host that the strategy LOCAL allows."""
+def local_rule(cause: Cause) -> str:
+    """Return the name of the rule for which `local_host` allows only one host."""
+    return "autorestart" if cause.kind is CauseKind.AUTORESTART else "the starting strategy LOCAL"
+
+
+def no_local_host(cluster: Cluster, slot: Slot, host: str, cause: Cause) -> str:
+    """Return why a program cannot start on the only host that `local_host` allows."""
     why = why_not(cluster, slot, host) or "cannot run it"
-    return f"the starting strategy LOCAL allows only {host}, which {why}"
+    return f"{local_rule(cause)} allows only {host}, which {why}"
 
 
 def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[str] = ()) -> str:

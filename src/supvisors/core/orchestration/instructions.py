@@ -18,6 +18,7 @@ from supvisors.core.messages import CallResult
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.outputs import InstructPlugin
 from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.records import Cause
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
@@ -227,9 +228,7 @@ class HostInstructions:
             )
         is_excluded = not rule.lists(self._local.name, self._labels)
         strategy = rule.running_failure_strategy
-        ends_cluster = strategy in CLUSTER_STRATEGIES and not is_excluded
-        if ends_cluster and rule.is_by_index:
-            ends_cluster = self._is_selected(namespec)
+        ends_cluster = strategy in CLUSTER_STRATEGIES and self._is_selected(namespec, rule)
         is_limited = rule.is_service and rule.restart_limit is not None
         reports_crashes = (
             (strategy in _APPLICATION_STRATEGIES or ends_cluster or is_limited)
@@ -245,13 +244,20 @@ class HostInstructions:
             counts_failures=rule.is_service and not is_excluded and not self._is_drained,
             is_sequenced=rule.start_sequence > 0,
             keeps_running=rule.keeps_running,
+            defers_autorestart=bool(entries_of(namespec, rule))
+            and self._leadership.master is not None
+            and self._is_selected(namespec, rule)
+            and not self._is_drained,
         )
 
-    def _is_selected(self, namespec: str) -> bool:
-        """Return whether `#` or `@` selects this host for a program.
+    def _is_selected(self, namespec: str, rule: ProcessRule) -> bool:
+        """Return whether a program's rule allows this host, which `#` or `@` must select.
 
         A member does not know the other hosts, but only the selected host gets a start command.
         """
+        is_listed = rule.lists(self._local.name, self._labels)
+        if not (is_listed and rule.is_by_index):
+            return is_listed
         if not self._directors.is_member:
             return self._is_allowed(namespec, self._local.name)
         report = self._reports.of_host(self._local.name).get(namespec)

@@ -52,6 +52,7 @@ NAMES_MAX: Final = 5
 _REPAIRS: Final = frozenset(
     {
         CauseKind.CRASH,
+        CauseKind.AUTORESTART,
         CauseKind.HOST_LOST,
         CauseKind.HOST_SHUT_DOWN,
         CauseKind.HOME_FAILED,

@@ -580,8 +580,8 @@ class Requests:
         host = "" if cause.address else local_host(cluster, application, slot, cause)
         if host and explain.why_not(cluster, slot, host):
             text = (
-                f"{slot.namespec}: {explain.no_local_host(cluster, slot, host)}. Hint: give the "
-                "command on another host, or choose another strategy with --strategy"
+                f"{slot.namespec}: {explain.no_local_host(cluster, slot, host, cause)}. Hint: "
+                "give the command on another host, or choose another strategy with --strategy"
             )
             raise RequestRejectedError("FAILED", text)
 

@@ -282,8 +282,8 @@ class Views:
             if is_foreign and not slot.home:
                 slot = replace(slot, home=None)  # LOCAL may be the only reason that it has no home
             why = _why_not(cluster, slot, process, address, failed_hosts)
-            if not why and is_foreign:
-                why = "is not the host that the starting strategy LOCAL allows"
+            if not why and is_foreign and outcome is not None:
+                why = f"is not the host that {explain.local_rule(outcome.status.cause)} allows"
             places.append((address.name, why))
         newest = process.newest_info
         return ProcessExplanation(

@@ -24,6 +24,7 @@ LOADING_MAX: Final = 100
 _RECOVERIES: Final = frozenset(
     {
         CauseKind.CRASH,
+        CauseKind.AUTORESTART,
         CauseKind.HOST_LOST,
         CauseKind.HOST_SHUT_DOWN,
         CauseKind.HOST_RETURNED,
@@ -117,8 +118,11 @@ def place_of(cluster: Cluster, application: Application, host: str) -> str:
 
 
 def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
-    """Return the only host that the strategy LOCAL allows for a start, or '' for any."""
-    if slot.replica or strategy_of(cluster, application, cause) is not StartingStrategy.LOCAL:
+    """Return the only host that LOCAL or `autorestart` allows for a start, or '' for any."""
+    is_local = strategy_of(cluster, application, cause) is StartingStrategy.LOCAL
+    if cause.kind is CauseKind.AUTORESTART and not slot.rule.is_restarted:
+        is_local |= cluster.host(cause.address).drain is None  # no failure strategy moves it
+    if slot.replica or not is_local:
         return ""
     if cause.kind in START_REQUESTS:
         return cause.address or cause.issued_at

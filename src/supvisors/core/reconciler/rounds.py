@@ -221,7 +221,7 @@ def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bo
     host = cluster.host(run.address)
     status = outcome.own_status
     is_due = status.state in IN_PROGRESS or status.reason is Reason.BACK_OFF
-    is_repaired = is_due and status.cause.kind is CauseKind.CRASH
+    is_repaired = is_due and status.cause.kind in (CauseKind.CRASH, CauseKind.AUTORESTART)
     is_available = host.accepts_starts and host.drain is None
     return is_repaired and is_available and host.incarnation == run.incarnation
 

@@ -538,7 +538,8 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     is_exhausted = run.was_unhealthy and run.failures >= HOST_FAILURES_MAX
     if is_exhausted and run.address not in unhealthy_hosts:
         unhealthy_hosts += (run.address,)
-    failures = run.failures if host == run.address and _has_crashed(run) else 0
+    has_exited = _has_crashed(run) or run.phase is Phase.RESTART_DUE
+    failures = run.failures if host == run.address and has_exited else 0
     return Attempt(
         cause,
         host,
@@ -599,13 +600,20 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
         return Cause(kind=kind, subject=slot.namespec, address=run.address)
     if run.stop_requested is not None:
         return run.stop_requested
-    if run.phase is Phase.STOPPED_BY_UPDATE and slot.is_ready(run):
+    if not slot.is_ready(run):
+        return run.cause  # its start failed or was interrupted, and is tried again
+    return _end_cause(cluster, slot, run)
+
+
+def _end_cause(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:
+    """Return why a program starts again after its host has ended a run that was ready."""
+    if run.phase is Phase.STOPPED_BY_UPDATE:
         return Cause(kind=CauseKind.UPDATE, address=run.address)
-    if run.phase is Phase.FENCED and slot.is_ready(run):
+    if run.phase is Phase.RESTART_DUE:
+        return Cause(kind=CauseKind.AUTORESTART, subject=slot.namespec, address=run.address)
+    if run.phase is Phase.FENCED:
         return Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=run.address)
-    if run.phase in HOST_ENDS and slot.is_ready(run):
-        return host_end_cause(cluster, slot, run)
-    return run.cause  # its start failed or was interrupted, and is tried again
+    return host_end_cause(cluster, slot, run) if run.phase in HOST_ENDS else run.cause
 
 
 def _requested_cause(slot: Slot) -> Cause:
@@ -630,7 +638,7 @@ def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:
     if assignment is None:
         return ()
     run = assignment.run
-    has_failed = _has_crashed(run) or run.phase is Phase.START_FAILED
+    has_failed = _has_crashed(run) or run.phase in (Phase.START_FAILED, Phase.RESTART_DUE)
     if run.cause != cause and not (has_failed and slot.rule.is_restarted):
         return ()
     if must_leave_host(slot, run):
