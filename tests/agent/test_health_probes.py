@@ -96,7 +96,7 @@ def ask_http(response: bytes, context: ssl.SSLContext | None = None) -> str:
     ("response", "failure"),
     [
         (b"HTTP/1.0 200 OK\r\n", ""),
-        (b"HTTP/1.1 302 Found\r\nLocation: http://localhost:1/\r\n\r\n", ""),
+        (b"HTTP/1.1 302 Found\r\n\r\n", "status 302 without a Location header"),
         (b"HTTP/1.1 400 secret\r\n\r\n", "status 400"),
         (b"HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n", "status 503"),
         (b"", "the response is not HTTP"),
@@ -104,8 +104,45 @@ def ask_http(response: bytes, context: ssl.SSLContext | None = None) -> str:
     ],
     ids=["ok", "redirect", "error", "interim", "empty", "endless line"],
 )
-def test_http_check_passes_for_a_status_from_200_to_399(response: bytes, failure: str) -> None:
+def test_http_check_passes_only_for_a_successful_status(response: bytes, failure: str) -> None:
     assert ask_http(response) == failure
+
+
+@pytest.mark.parametrize(
+    ("location", "failure"),
+    [
+        ("/200", ""),
+        ("200?a b", ""),
+        ("/500", "status 500"),
+        ("http://127.0.0.1:{port}/200", ""),
+        ("http://shop.example.com/200", ""),
+        ("http://shop.example.com:{port}/500", "status 500"),
+        ("/301", "more than 5 redirects"),
+        ("http://localhost:1/200", "redirected to another host, port or scheme"),
+        ("//other.example.com:{port}/200", "redirected to another host, port or scheme"),
+        ("https://shop.example.com/200", "redirected to another host, port or scheme"),
+        ("http://[/", "the response is not HTTP"),
+    ],
+)
+def test_http_check_follows_redirects_on_its_server_with_its_headers(
+    location: str, failure: str
+) -> None:
+    port = free_port()
+
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        first, *headers = (await reader.readuntil(b"\r\n\r\n")).decode().splitlines()
+        _, path, _ = first.split()
+        ours = [line for line in headers if line.startswith(("Host", "X-"))]
+        status = path[1:4] if ours == ["Host: shop.example.com", "X-Key: 1"] else 400
+        writer.write(f"HTTP/1.1 {status} \r\nlocation: {location.format(port=port)}\r\n".encode())
+        writer.close()
+
+    async def ask() -> str:
+        headers = [("host", "shop.example.com"), ("X-Key", "1")]
+        async with await asyncio.start_server(respond, "127.0.0.1", port):
+            return await probe_http(f"http://localhost:{port}/301", headers)
+
+    assert asyncio.run(ask()).partition(". Hint")[0] == failure
 
 
 @pytest.mark.needs("openssl")
@@ -126,7 +163,7 @@ def test_closed_port_fails_but_an_impossible_port_is_no_result() -> None:
 
 def run_command(script: str, uid: int) -> tuple[str, str]:
     output = bytearray()
-    failure = asyncio.run(probe_command(["bash", "-c", script], {"OWN": "1"}, uid, output))
+    failure = asyncio.run(probe_command(["bash", "-c", script], {"OWN": "1"}, "/usr", uid, output))
     return failure, output.decode()
 
 
@@ -142,7 +179,9 @@ def test_cancelling_many_commands_at_once_kills_all_their_sessions(tmp_path: Pat
 
     async def start_and_cancel() -> None:
         commands = (["bash", "-c", script, str(file)] for file in files)
-        probes = asyncio.gather(*(probe_command(each, {}, 0, bytearray()) for each in commands))
+        probes = asyncio.gather(
+            *(probe_command(each, {}, "/", 0, bytearray()) for each in commands)
+        )
         await asyncio.to_thread(wait_for, lambda: all(file.exists() for file in files))
         probes.cancel()
         with pytest.raises(asyncio.CancelledError):
@@ -165,4 +204,4 @@ def test_command_runs_as_the_user_of_the_program_without_our_environment() -> No
     user = pwd.getpwnam("nobody")
     script = "id -u; id -G; pwd; tr '\\0' '\\n' < /proc/$$/environ | cut -d= -f1"
     _, output = run_command(script, user.pw_uid)
-    assert output.split() == [str(user.pw_uid), str(user.pw_gid), "/", "PATH", "OWN"]
+    assert output.split() == [str(user.pw_uid), str(user.pw_gid), "/usr", "OWN"]

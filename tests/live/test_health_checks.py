@@ -74,7 +74,7 @@ command = bash -c 'set -m; sleep 1000 & echo $! >> %(here)s/hostile.pids; exit 1
 command = %(here)s/hog.py
 """
 DEVICE_LOG: Final = "stdout_logfile = /dev/null\nstdout_logfile_maxbytes = 0"
-LIVENESS: Final = '<liveness exec="switch" period="1" failures="1"/>'
+LIVENESS: Final = '<liveness exec="switch" period="1" failures="1" within="1"/>'
 
 
 class Shop:
@@ -190,7 +190,8 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         "broken": ('<liveness exec="broken" period="1" failures="1"/>', SLEEP),
         "chatty": ('<readiness notify="true"/>', f"command = {python} %(here)s/flood.py"),
         "token": (
-            f'<readiness http="http://localhost:{free_port()}/HIDDEN?key=HIDDEN" within="1"/>',
+            f'<readiness http="http://localhost:{free_port()}/HIDDEN?key=HIDDEN" within="1">'
+            '<header name="Authorization">HIDDEN</header></readiness>',
             SLEEP,
         ),
         "reread": ('<readiness exec="added" within="1"/>', SLEEP),
@@ -222,7 +223,7 @@ def test_tcp_gates_readiness_and_an_http_error_restarts_the_process(shop: Shop) 
     shop.stop("web")
 
 
-def test_the_path_and_query_of_a_url_are_not_published(shop: Shop) -> None:
+def test_the_path_query_and_headers_of_a_request_are_not_published(shop: Shop) -> None:
     rpc = shop.host.rpc().supvisors
     with pytest.raises(Fault, match="http://localhost") as failed:
         rpc.start_process("", "shop:token", "", True)
@@ -423,7 +424,7 @@ def test_ready_survives_a_freeze_and_a_restart_of_the_agent(tmp_path: Path) -> N
     notifier = f"command = %(here)s/notifier {find_program('systemd-notify')}\nstopasgroup = true"
     programs = {
         "once": ('<readiness exec="switch"/>', SLEEP),
-        "count": ('<liveness exec="switch" period="2" failures="3"/>', SLEEP),
+        "count": ('<liveness exec="switch" period="2" failures="3" within="1"/>', SLEEP),
         "notify": ('<readiness notify="true"/><liveness watchdog="4"/>', notifier),
     }
     with running_shop(tmp_path, programs) as shop:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.notify_socket import NotifySocket
+from supvisors.plugin.notify_socket import Notifications, NotifySocket
 
 
 def test_reads_at_most_16_datagrams_per_loop_iteration(
@@ -26,7 +26,7 @@ def test_reads_at_most_16_datagrams_per_loop_iteration(
                 sender.send(b"WATCHDOG=1")
             return number
 
-        with closing(NotifySocket(Guard(), 1, send_next, lambda: None, lambda: None)) as notify:
+        with closing(NotifySocket(Guard(), 1, send_next, lambda _: None, lambda: None)) as notify:
             notify.open(".", None, {})
             sender.connect(next(tmp_path.iterdir()).name)
             sender.send(b"WATCHDOG=1")
@@ -34,4 +34,12 @@ def test_reads_at_most_16_datagrams_per_loop_iteration(
                 notify.writable()
                 notify.handle_read_event()
                 notify.handle_read_event()
-                assert notify.pinged_s == total
+                assert notify.received.pinged_s == total
+
+
+@pytest.mark.parametrize("name", ["READY", "WATCHDOG", "WATCHDOG_USEC", "EXTEND_TIMEOUT_USEC"])
+@pytest.mark.parametrize("value", ["", "-1", "1.5", "nan", "9" * 4000], ids=lambda text: text[:4])
+def test_invalid_value_is_recorded_and_has_no_other_effect(name: str, value: str) -> None:
+    received = Notifications(30)
+    received.apply(name, value, 100.0)
+    assert received == Notifications(30, invalid=name)

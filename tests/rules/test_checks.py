@@ -8,11 +8,13 @@ from supvisors.model import Check, CheckKind, ProcessRule
 from supvisors.rules.changes import changes
 from tests.rules.harness import book, errors_of, in_program, warnings
 
+HTTP = '<liveness http="http://localhost">{}</liveness>'
+
 
 @pytest.mark.parametrize(
     ("attributes", "expected"),
     [
-        ('tcp="5432" within="120"', Check(CheckKind.TCP, "127.0.0.1:5432", within_s=120)),
+        ('tcp="5432" within="120"', Check(CheckKind.TCP, "localhost:5432", within_s=120)),
         ('tcp="[::1]:1"', Check(CheckKind.TCP, "[::1]:1")),
         (
             'tcp="%(host)s:80%(process_num)02d"',
@@ -32,8 +34,11 @@ def test_readiness_sets_a_check(attributes: str, expected: Check) -> None:
 @pytest.mark.parametrize(
     ("attributes", "expected"),
     [
-        ('exec="ping" failures="100"', Check(CheckKind.EXEC, "ping", period_s=10, failures=100)),
-        ('watchdog="30"', Check(CheckKind.WATCHDOG, period_s=30)),
+        (
+            'exec="ping" failures="100"',
+            Check(CheckKind.EXEC, "ping", period_s=10, within_s=0, failures=100),
+        ),
+        ('watchdog="30" within="9"', Check(CheckKind.WATCHDOG, period_s=30, within_s=9)),
     ],
 )
 def test_liveness_sets_a_check(attributes: str, expected: Check) -> None:
@@ -48,7 +53,7 @@ def test_liveness_sets_a_check(attributes: str, expected: Check) -> None:
         ('<readiness tcp="1" log="x"/>', ["has tcp and log"]),
         ('<readiness watchdog="1"/>', ["has watchdog", "notify"]),
         ('<liveness log="x"/>', ["has log", "tcp, http, exec, watchdog"]),
-        ('<liveness tcp="1" within="5"/>', ["within = '5'", "not allowed"]),
+        ('<liveness tcp="1" within="0"/>', ["within = '0'", "1 to 86400"]),
         ('<readiness tcp="1" failures="5"/>', ["failures = '5'", "not allowed"]),
         ('<readiness tcp="1">up</readiness>', ["no text"]),
         ('<readiness tcp="1" period="0"/>', ["period = '0'", "1 to 3600"]),
@@ -85,11 +90,25 @@ def test_invalid_check_is_an_error(element: str, words: list[str]) -> None:
         '<liveness exec="PASSWORD=HIDDEN ping -p HIDDEN"/>',
         '<liveness tcp="1" url="http://user:HIDDEN@localhost/HIDDEN"/>',
         "<liveness>http://localhost?HIDDEN</liveness>",
+        '<liveness http="http://localhost" headers="Key: HIDDEN"/>',
+        '<liveness tcp="1"><header name="Key">HIDDEN</header></liveness>',
+        '<header name="Key">HIDDEN</header>',
+        HTTP.format('<header name="Key">HIDDEN&#13;&#10;Other: 1</header>'),
+        HTTP.format('<header name="Key: HIDDEN">1</header>'),
+        HTTP.format('<header name="Key" value="HIDDEN"/>'),
+        HTTP.format('<header name="Host">http://HIDDEN</header>'),
+        HTTP.format('<header name="Key">HIDDEN</header><header name="key">HIDDEN</header>'),
     ],
 )
 def test_an_error_does_not_quote_the_credentials_of_a_check(element: str) -> None:
     (error,) = errors_of(in_program(element))
     assert "HIDDEN" not in error
+
+
+def test_new_value_of_a_header_is_a_change_that_does_not_show_it() -> None:
+    old, new = (book(in_program(HTTP.format(f'<header name="Key">{n}</header>'))) for n in "12")
+    assert old.digest != new.digest
+    assert list(changes(old, new)) == ["~ program shop:web: the value of a header"]
 
 
 def test_checks_of_an_init_job_are_ignored_with_a_warning() -> None:
@@ -102,9 +121,9 @@ def test_checks_of_an_init_job_are_ignored_with_a_warning() -> None:
 
 def test_digest_and_changes_cover_the_checks() -> None:
     old = book(in_program('<readiness tcp="1"/>'))
-    assert book(in_program('<readiness period="1" tcp="127.0.0.1:1"/>')).digest == old.digest
+    assert book(in_program('<readiness period="1" tcp="localhost:1"/>')).digest == old.digest
     assert book(in_program('<readiness tcp="1" within="9"/>')).digest != old.digest
     assert list(changes(old, book(in_program("<memory_limit>1024MB</memory_limit>")))) == [
-        "~ program shop:web: readiness tcp=127.0.0.1:1 period=1 timeout=5 within=60 -> none, "
+        "~ program shop:web: readiness tcp=localhost:1 period=1 timeout=5 within=60 -> none, "
         "memory_limit none -> 1GB"
     ]

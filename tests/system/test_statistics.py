@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,6 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from supvisors.agent.checks.probes import MemoryProbe
 from supvisors.system import cgroup, statistics
 from supvisors.system.statistics import UsageMeter
 from tests.live.harness import wait_for
@@ -22,6 +25,16 @@ data = b"x" * 50_000_000
 if all(os.fork() for _ in range(4)):
     print(flush=True)
 signal.pause()
+"""
+UNPRIVILEGED = """
+import asyncio, os, sys
+from supvisors.agent.checks.probes import MemoryProbe
+from supvisors.system.statistics import UsageMeter
+os.setuid(65534)
+(server,) = UsageMeter().processes({"g:server": int(sys.argv[1])})
+print(server["children"], server["memory_bytes"])
+for limit_bytes in (40_000_000, 100_000_000):
+    print(asyncio.run(MemoryProbe().probe(server["pid"], limit_bytes, 0)))
 """
 
 
@@ -87,18 +100,22 @@ def test_memory_shared_with_workers_counts_once(preforked: int) -> None:
     assert 50_000_000 < server["memory_bytes"] < 100_000_000
 
 
-@pytest.mark.parametrize("hidden", ["smaps*", "statm"])
-def test_a_process_is_listed_when_its_memory_files_are_unreadable(
-    preforked: int, proc: Path, hidden: str
-) -> None:
-    directory = proc / str(preforked)
-    directory.unlink()
-    link_entries(Path(f"/proc/{preforked}"), directory)
-    for path in directory.glob(hidden):
-        path.unlink()
+def test_memory_limit_agrees_with_the_statistics(preforked: int) -> None:
     (server,) = UsageMeter().processes({"g:server": preforked})
-    assert server["children"] == 4
-    assert server["memory_bytes"] > (50_000_000 if hidden == "smaps*" else 0)
+    size_bytes = server["memory_bytes"]
+    assert asyncio.run(MemoryProbe().probe(preforked, size_bytes * 5 // 4, 0)) == ""
+    assert "exceeded" in asyncio.run(MemoryProbe().probe(preforked, size_bytes * 3 // 4, 0))
+
+
+@pytest.mark.needs("root")
+def test_user_who_may_not_measure_shared_memory_enforces_only_a_certain_excess(
+    preforked: int,
+) -> None:
+    script = [sys.executable, "-c", UNPRIVILEGED, str(preforked)]
+    done = subprocess.run(script, capture_output=True, text=True, check=False)
+    children, size_bytes, failure = done.stdout.split(maxsplit=2)
+    assert (children, int(size_bytes) > 50_000_000, "exceeded" in failure) == ("4", True, True)
+    assert "AttemptError: the agent may not read" in done.stderr
 
 
 @pytest.mark.usefixtures("proc")

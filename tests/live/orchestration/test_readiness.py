@@ -251,3 +251,27 @@ def test_stop_all_stops_a_dependent_application_first(scenario: Scenario) -> Non
     assert not scenario.recorded("stopping", "store:db")
     scenario.release("shop:web")
     scenario.wait_recorded("stopping", "store:db", 1)
+
+
+def test_autorestart_waits_for_requires_while_there_is_a_master(scenario: Scenario) -> None:
+    web = Program("shop:web", "gamma, beta", requires="store:db", autorestart=None)
+    worker = replace(web, namespec="shop:worker", failure_strategy="CONTINUE")
+    names = web.namespec, worker.namespec
+    scenario.start(Program("store:db", "alpha"), web, worker)
+    assert list(map(scenario.wait_running, names)) == ["gamma", "gamma"]
+    assert run(scenario, "stop store").returncode == 0
+    for name in names:
+        scenario.crash(name)
+    scenario.restart_agents("gamma")
+    for name in names:
+        wait_output(scenario, f"why {name}", "requires store:db, which is STOPPED")
+    assert list(map(scenario.starts, names)) == [1, 1]
+
+    assert run(scenario, "start store").returncode == 0
+    assert list(map(scenario.wait_running, names)) == ["gamma", "gamma"]
+    assert run(scenario, "stop store").returncode == 0
+    scenario.stop_agents("alpha", "beta")
+    scenario.wait(lambda: not scenario.supvisors("gamma").get_status()["master"], "no master")
+    for name in names:
+        scenario.crash(name)
+    scenario.wait(lambda: list(map(scenario.starts, names)) == [3, 3], "autorestart applies")
