@@ -1,4 +1,4 @@
-"""Measures the cost of 500 TCP checks, and the delay from readiness to the next start."""
+"""Measures the cost of checks and memory limits, and the delay from readiness to a start."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final
 
+import psutil
 import zmq
 
 from bench.goals import Goal, Scorecard
@@ -27,7 +28,21 @@ CPU: Final = Goal("CPU of the agent with 500 TCP checks, % of a core", 3)
 RATE: Final = Goal("attempts per second", 0.95 * CHECK_COUNT / LIVENESS_PERIOD_S, is_minimum=True)
 LATENCY: Final = Goal("p99 event latency with the checks, ratio to that without", 1.2)
 DELAY: Final = Goal("from ready to the next start, ms", READINESS_PERIOD_S * 1000 + 50)
+LIMIT_COUNT: Final = 100
+LIMIT_CPU: Final = Goal("CPU of the agent with 100 memory limits, % of a core", 3)
 
+#: Three processes share 40 MB, so only an exact measurement shows that they need less than 100 MB.
+FORKING: Final = """
+[program:server]
+command = {python} -I -S -c 'import os, signal
+    data = b"x" * 40_000_000
+    os.fork() and os.fork()
+    signal.pause()'
+process_name = p%(process_num)d
+numprocs = {count}
+stdout_logfile = NONE
+redirect_stderr = true
+"""
 PROGRAMS: Final = """
 [program:idler]
 command = sleep 100000
@@ -59,7 +74,7 @@ startsecs = 0
 
 
 def report(score: Scorecard, directory: Path, samples: int, starts: int) -> None:
-    """Print all three measurements.
+    """Print all measurements.
 
     Args:
         samples: the number of event latencies on each host.
@@ -67,6 +82,9 @@ def report(score: Scorecard, directory: Path, samples: int, starts: int) -> None
     """
     with ExitStack() as stack:
         _report_cost(score, stack, directory, samples)
+    for limit in ("1GB", "100MB"):
+        with ExitStack() as stack:
+            _report_limits(score, stack, directory, limit, max(LIVENESS_PERIOD_S, samples // 20))
     with ExitStack() as stack:
         _report_delay(score, stack, directory, starts)
 
@@ -152,6 +170,24 @@ def _report_cost(score: Scorecard, stack: ExitStack, directory: Path, samples: i
     score.check(RATE, per_s)
     score.check(CPU, percent["with"])
     score.check(LATENCY, p99_ms["with"] / p99_ms["without"])
+
+
+def _report_limits(
+    score: Scorecard, stack: ExitStack, directory: Path, limit: str, seconds: int
+) -> None:
+    programs = FORKING.format(count=LIMIT_COUNT, python=sys.executable)
+    rule = f'<program pattern="p"><memory_limit>{limit}</memory_limit></program>'
+    rules = f'<application name="server">{rule}</application>'
+    host, client = _start(stack, directory / f"limits-{limit}", programs, rules)
+    wait_for(lambda: host.rpc().supvisors.get_process_facts("server:p99")[0]["health"] == "READY")
+    wait_until(LIVENESS_PERIOD_S)
+    agent = psutil.Process(host.agent_pid())  # its times include the threads that have ended
+    before_s = sum(agent.cpu_times()[:2])
+    wait_until(seconds)
+    percent = 100 * (sum(agent.cpu_times()[:2]) - before_s) / seconds
+    assert not _times_ns(client, "STOPPING", "p0"), "a program below its limit was restarted"
+    print(f"{LIMIT_COUNT} servers with two workers each and a memory_limit of {limit}")
+    score.check(LIMIT_CPU, percent)
 
 
 def _report_delay(score: Scorecard, stack: ExitStack, directory: Path, starts: int) -> None:
