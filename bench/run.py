@@ -16,7 +16,7 @@
     make bench ARGS=joining         clients that join a cluster of 10,000 processes, a minute
     make bench ARGS=door            the HTTP server: cost, latency and attacks, seven minutes
     make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux
-    make bench ARGS=checks          TCP checks, memory limits, the start after readiness, seven minutes
+    make bench ARGS=checks          health checks and memory limits, seven minutes
     make bench ARGS="--quick"       a tenth of the samples, to see that it works
 
 Every figure that is quoted is measured side by side with its reference in the same run, on

@@ -189,7 +189,7 @@ MUTANTS = (
         "if False:",
     ),
     Mutant("status", "self_fence_agent_down", " and not run.self_fence_s", ""),
-    Mutant("status", "self_fence_reported", "if run.phase is Phase.FENCED and", "if False and"),
+    Mutant("status", "self_fence_reported", "if run.phase is Phase.FENCED:", "if False:"),
     Mutant(
         "reconcile",
         "self_fence_ordered_failover",
@@ -607,7 +607,7 @@ MUTANTS = (
     Mutant(
         "placement", "replica_drained_adopted", " or run.stop_requested == slot.desired.restart", ""
     ),
-    Mutant("status", "update_interrupts_start", "_UPDATE and slot.is_ready(run):", "_UPDATE:"),
+    Mutant("status", "update_interrupts_start", "if not slot.is_ready(run):", "if False:"),
     Mutant(
         "status",
         "update_interrupts_start",
@@ -1188,6 +1188,9 @@ MUTANTS = (
     Mutant("reconcile", "replaced_colocated_while_starting", "if may_split and", "if False and"),
     Mutant("observe", "replaced_copy_replaces_lost_copy", "if is_restored and", "if False and"),
     Mutant("observe", "replaced_manual_start", " and run.generation < cause.timestamp", ""),
+    Mutant("status", "readiness_extended", "reported.execution == 1", "False"),
+    Mutant("status", "requires_autorestart", " or run.phase is Phase.RESTART_DUE", ""),
+    Mutant("placement", "requires_autorestart_host_lost", "is_local |= ", "is_local &= "),
     # New rules do not act on old failures.
     Mutant("status", "new_rules_restart_application", " and not cluster.predates_rules(run)", ""),
     Mutant("rounds", "new_rules_stop_application", " and not cluster.predates_rules(run)", ""),

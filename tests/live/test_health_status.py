@@ -30,7 +30,7 @@ RULES: Final = """
       <start_sequence>1</start_sequence>
       <required>true</required>
       <readiness exec="ready" within="3"/>
-      <liveness exec="alive" period="1" failures="1"/>
+      <liveness exec="alive" period="1" failures="1" within="1"/>
     </program>
   </application>
 </root>

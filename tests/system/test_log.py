@@ -31,12 +31,12 @@ STAMP = re.compile(r"^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3})Z ")
     [
         ([], "tap lost"),
         ([("why", "gone"), ("retry_s", 0.5)], "tap lost why=gone retry_s=0.5"),
-        ([("pid", 7), ("none", None), ("yes", True)], "tap lost pid=7 none=None yes=True"),
+        ([("pid", 7), ("none", None), ("yes", True)], "tap lost pid=7 yes=True"),
         ([("path", "/run/a.sock"), ("spec", "g:n")], "tap lost path=/run/a.sock spec=g:n"),
         ([("text", "two words")], 'tap lost text="two words"'),
         ([("text", 'a "quote"')], r'tap lost text="a \"quote\""'),
         ([("text", "a=b")], 'tap lost text="a=b"'),
-        ([("text", "")], 'tap lost text=""'),
+        ([("text", "")], "tap lost"),
         ([("text", "two\nlines")], r'tap lost text="two\nlines"'),
         ([("text", "café")], "tap lost text=café"),
         ([("text", "un café")], 'tap lost text="un café"'),
@@ -61,7 +61,7 @@ def test_any_values_give_one_printable_line_that_can_be_parsed_back(
     assert written.isprintable()
     assert written.encode("utf-8").decode() == written
     rest = written.removeprefix("reason")
-    for name, value in facts:
+    for name, value in (fact for fact in facts if fact[1] != ""):
         assert rest.startswith(f" {name}=")
         rest = rest.removeprefix(f" {name}=")
         if rest.startswith('"'):

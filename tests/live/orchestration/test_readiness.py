@@ -263,6 +263,7 @@ def test_autorestart_waits_for_requires_while_there_is_a_master(scenario: Scenar
     for name in names:
         scenario.crash(name)
     scenario.restart_agents("gamma")
+    scenario.wait_master()
     for name in names:
         wait_output(scenario, f"why {name}", "requires store:db, which is STOPPED")
     assert list(map(scenario.starts, names)) == [1, 1]
