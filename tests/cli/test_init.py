@@ -15,7 +15,9 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.cli.conf.file_change import FileChange
 from supvisors.cli.conf.key_target import key_target_of
+from supvisors.cli.conf.owner import Owner, acting_as
 from supvisors.rules import parse_rules
 from tests.cli.harness import SERVER, check_one_line, run, write
 from tests.disks import mounted_disk
@@ -172,6 +174,18 @@ def test_keeps_owner_mode_and_link_and_gives_the_keys_to_supervisords_user(
 def test_rejects_a_socket_that_supervisords_user_could_not_create(public_path: Path) -> None:
     conf = write(public_path, "[supervisord]\nuser = nobody\n")
     check_one_line(init(conf, "--dry-run"), 1, "cannot create a socket", "[unix_http_server]")
+
+
+@pytest.mark.needs("root")
+def test_a_user_can_change_an_own_file_of_a_foreign_group(public_path: Path) -> None:
+    nobody = pwd.getpwnam("nobody")
+    conf = write(public_path, "old")
+    conf.chmod(0o644)
+    for path in (public_path, conf):
+        os.chown(path, nobody.pw_uid, 0)
+    with acting_as(Owner(nobody.pw_uid, nobody.pw_gid, ())):
+        FileChange(str(conf), b"old", b"new").apply()
+    assert conf.read_text() == "new"
 
 
 def test_rejects_a_socket_that_another_process_uses(tmp_path: Path) -> None:

@@ -119,7 +119,10 @@ def _replace(path: str, content: bytes, template: str) -> None:
                 old = os.stat(template)
                 # By descriptor, because the owner of the directory could swap the name for a link.
                 shutil.copystat(template, f"/proc/self/fd/{descriptor}")
-                os.fchown(descriptor, old.st_uid, old.st_gid)
+                # A user cannot assign a foreign group, which matters only if it has its own rights.
+                can_assign = os.geteuid() == 0 or old.st_gid in (os.getegid(), *os.getgroups())
+                matters = old.st_mode >> 3 & 0o7 != old.st_mode & 0o7
+                os.fchown(descriptor, old.st_uid, old.st_gid if can_assign or matters else -1)
             else:
                 os.fchmod(descriptor, NEW_FILE_MODE)
             stream.write(content)
