@@ -5,7 +5,7 @@ from __future__ import annotations
 import configparser
 import glob
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -76,15 +76,16 @@ def parse(file: str) -> Any:
     raise AssertionError("Supervisor read a configuration without calling get_plugins()")
 
 
-def parse_without_validation(file: str) -> Any:
+def parse_without_validation(file: str, environment: Mapping[str, str] | None = None) -> Any:
     """Return a parser for a file and its includes, or None if their syntax is invalid.
 
     Unlike `parse`, this ignores the options in `[supervisord]`. They can be valid for supervisord
     but not for a client, which may have another user and other environment variables.
+    The variables in `environment` override those of this process.
     """
     here = os.path.dirname(os.path.abspath(file))
     parser = UnhosedConfigParser()
-    parser.expansions = {f"ENV_{name}": value for name, value in os.environ.items()}
+    parser.expansions = {f"ENV_{k}": v for k, v in {**os.environ, **(environment or {})}.items()}
     names = {**parser.expansions, "here": here, "host_node_name": os.uname().nodename}
     try:
         if not parser.read(file):

@@ -16,7 +16,7 @@ from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
 from supvisors.cli.conf.interpreter import Outcome
 from supvisors.cli.conf.supervisor_conf import ParsedConf
-from supvisors.cli.errors import FAILURE, SUCCESS
+from supvisors.cli.errors import FAILURE, SUCCESS, concealed
 from supvisors.cli.show.console import EventConsole
 from supvisors.client import conf_file
 from supvisors.config import EVENT_HOST, OPTIONS
@@ -127,7 +127,8 @@ def print_findings(findings: Sequence[Finding]) -> Console:
     for finding in findings:
         console.print(
             Text.assemble(
-                (f"{finding.severity.label}: ", STYLES[finding.severity]), str(finding.problem)
+                (f"{finding.severity.label}: ", STYLES[finding.severity]),
+                concealed(str(finding.problem)),
             )
         )
     return console
@@ -141,9 +142,9 @@ def findings_as_json(findings: Sequence[Finding]) -> list[dict[str, object]]:
             "file": finding.problem.file,
             "line": finding.problem.line,
             "option": finding.problem.option,
-            "value": finding.problem.value,
-            "problem": finding.problem.problem,
-            "cure": finding.problem.hint,
+            "value": concealed(finding.problem.value),
+            "problem": concealed(finding.problem.problem),
+            "cure": concealed(finding.problem.hint),
             "section": finding.problem.section,
         }
         for finding in findings

@@ -18,19 +18,21 @@ import stat
 import struct
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from supvisors.cli.conf.owner import Owner
-from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.client.conf_file import search_paths
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
 from supvisors.shared.exposure import exposed
 from supvisors.shared.files import read_end
 from supvisors.shared.pid_table import boot_ns, start_time
+
+if TYPE_CHECKING:
+    from supvisors.cli.conf.supervisor_conf import ParsedConf
 
 #: In systemd's order of precedence.
 UNIT_DIRECTORIES = (
@@ -82,6 +84,8 @@ def find_interpreter(reading: ParsedConf) -> Interpreter:
     Raises:
         UnknownInterpreterError: there is no supervisord, or its interpreter cannot be determined.
     """
+    if reading.daemon is not None:
+        return reading.daemon
     for pid in _users_of_file_first(_candidate_pids(reading), reading.file):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has exited
             if _supervisord_arguments(pid) is not None and _shares_our_root(pid):
@@ -101,6 +105,23 @@ def find_interpreter(reading: ParsedConf) -> Interpreter:
 # --- a running supervisord -----------------------------------------------------------------
 
 
+def running_with(file: str, users: Container[int]) -> list[Interpreter]:
+    """Return the supervisords of `users` that run `file`, if we can read their environment."""
+    found = {}
+    for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
+        with suppress(OSError, UnknownInterpreterError):
+            if _supervisord_arguments(pid) is None or not uses_file(pid, file):
+                continue
+            started = start_time(pid)
+            if _ids(pid)[0] in users and os.path.samefile(f"/proc/{pid}/root", "/"):
+                parent = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1]
+                interpreter = _interpreter_of_process(pid)
+                if start_time(pid) == started:  # otherwise another user may have got this pid
+                    found[pid] = int(parent), interpreter
+    # A child looks like supervisord until it executes its program.
+    return [interpreter for parent, interpreter in found.values() if parent not in found]
+
+
 def uses_file(pid: int, file: str) -> bool:
     """Return False if this supervisord would not read `file` on a reload.
 
@@ -109,8 +130,7 @@ def uses_file(pid: int, file: str) -> bool:
     given = _configuration_in(_supervisord_arguments(pid) or [])
     for name in [given] if given else _default_files(pid):
         try:
-            if os.path.samefile(Path(f"/proc/{pid}/cwd", name), file):
-                return True
+            return os.path.samefile(Path(f"/proc/{pid}/cwd", name), file)
         except PermissionError:
             if given:
                 return True  # unknown
@@ -137,12 +157,12 @@ def user_of(pid: int) -> Owner | None:
 
 
 def _default_files(pid: int) -> list[str]:
-    """Return the places where a supervisord without `-c` looks for its configuration."""
-    files = search_paths()
+    """Return the places where a supervisord without `-c` looks for its file, in order."""
+    files = search_paths()[2:]  # the first two depend on the path of the script
     with suppress(OSError, IndexError):
         script = _split_flags(_read_proc_fields(pid, "cmdline")[1:])[1][0]
         prefix = os.path.dirname(os.path.dirname(script))
-        files += [os.path.join(prefix, top, "supervisord.conf") for top in ("etc", "")]
+        files[:0] = [os.path.join(prefix, top, "supervisord.conf") for top in ("etc", "")]
     return files
 
 
@@ -299,6 +319,14 @@ def _neutral_environment() -> dict[str, str]:
 
 
 # --- an installed supervisord --------------------------------------------------------------
+
+
+def unit_user(file: str) -> int:
+    """Return the uid with which a systemd unit runs `file`, or 0 if it is unknown or our own."""
+    with suppress(UnknownInterpreterError, OSError):
+        if (interpreter := _interpreter_of_systemd_unit(file)) and interpreter.user:
+            return interpreter.user.uid
+    return 0
 
 
 def _interpreter_of_systemd_unit(file: str) -> Interpreter | None:

@@ -25,6 +25,9 @@ from supervisor.options import (
     normalize_path,
 )
 
+from supvisors.cli.conf.daemon import find_daemon, paths_of
+from supvisors.cli.conf.interpreter_search import Interpreter
+from supvisors.client.supervisord import Server, server_of
 from supvisors.config.classic import ClassicContext
 from supvisors.model import namespec, process_index
 from supvisors.plugin.config_hook import (
@@ -79,6 +82,8 @@ class ParsedConf:
         server_count: the number of `[unix_http_server]` and `[inet_http_server]` sections.
         servers: Supervisor's settings for those servers; empty if a section is invalid.
         pidfile: the path of supervisord's pid file.
+        logfile: the path of supervisord's log, or '' if it is unknown or not a regular file.
+        daemon: the running supervisord whose environment and directory were used, if any.
         minfds: the number of file descriptors that supervisord requires, or 0 if it is invalid.
         has_own_program: whether the user wrote a `[program:supvisors]` section.
         errors: the errors that Supervisor raised.
@@ -99,6 +104,8 @@ class ParsedConf:
     server_count: int
     servers: tuple[Mapping[str, Any], ...]
     pidfile: str
+    logfile: str
+    daemon: Interpreter | None
     minfds: int
     has_own_program: bool
     errors: tuple[SupervisorError, ...]
@@ -119,18 +126,33 @@ class ParsedConf:
         is_fixed = self.collected.has_fixed_addresses
         return configured(self.file, self.pidfile, self.servers, has_fixed_addresses=is_fixed)
 
+    def client(self) -> Server:
+        """Return the URL and credentials that commands use, or raise `CommandError`."""
+        with paths_of(self.daemon):
+            return server_of(self.file, self.parser)
+
 
 def read(file: str, *, added: str = "") -> ParsedConf:
-    """Read a configuration and all that it includes.
+    """Read a configuration and all that it includes, as its running supervisord would.
 
     Args:
         added: text to read after the last file, to validate a change before it is written. If
             `file` does not exist, this text is its content.
     """
-    reader = _Reader(file, added)
+    daemon = find_daemon(file)
+    if daemon is not None and daemon.directory != working_directory():
+        file = os.path.abspath(file)
+    reader = _Reader(file, added, daemon)
+    with paths_of(daemon):
+        return _read(reader)
+
+
+def _read(reader: _Reader) -> ParsedConf:
     with strict_expansion(supervisor.options):
         reader.read()
     minfds = reader.option("minfds", "1024")
+    logfile = reader.option("logfile", "supervisord.log")
+    has_log = _is_log_file(logfile) and (reader.running is not None or os.path.isabs(logfile))
     reading = ParsedConf(
         files=reader.files(),
         parser=reader.parser,
@@ -146,6 +168,8 @@ def read(file: str, *, added: str = "") -> ParsedConf:
         server_count=reader.server_count,
         servers=tuple(reader.servers),
         pidfile=normalize_path(reader.option("pidfile", "supervisord.pid")),
+        logfile=normalize_path(logfile) if has_log and logfile != "syslog" else "",
+        daemon=reader.running,
         minfds=int(minfds) if minfds.isdecimal() else 0,
         has_own_program=reader.has_own_program,
         errors=tuple(reader.errors),
@@ -205,11 +229,14 @@ class _SingleSectionParser:
 class _Reader(ServerOptions):  # type: ignore[misc]
     """Supervisor's configuration reader, changed to record errors and continue."""
 
-    def __init__(self, file: str, added: str) -> None:
+    def __init__(self, file: str, added: str, running: Interpreter | None) -> None:
         # Supervisor would search for a temporary directory by writing to it, which fails if all
         # disks are full.
         tempfile.tempdir = temporary_directory()
         super().__init__()
+        self.running = running
+        if running is not None:
+            self.environ_expansions.update({f"ENV_{k}": v for k, v in running.environment.items()})
         self.configfile = file
         self._added = added
         self.parser: Any = None
@@ -245,7 +272,11 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         if self.parser is None:
             return ExpandedOptions(file=self.configfile)
         source = (self.parser, self.configfile, self.here, self.environ_expansions)
-        return collect(*source, directory=working_directory())
+        directory = working_directory()
+        moved_to = self.option("directory", "")
+        if self.running is not None and moved_to and os.path.realpath(moved_to) == directory:
+            directory = self.running.environment.get("PWD", directory)  # where it was started
+        return collect(*source, directory=directory)
 
     def http_sections(self) -> dict[str, dict[str, Any]]:
         if self.parser is None:

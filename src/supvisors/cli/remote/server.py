@@ -6,7 +6,9 @@ error, and a configuration that cannot be parsed is reported with the line at fa
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from supvisors.cli.errors import print_error
@@ -75,14 +77,15 @@ def find_server(conf: str | None) -> Server:
     if conf is not None and is_url(conf):
         return supervisord.server_at(conf)
     file = conf_file.find(conf)
-    return server_of(file, conf_file.parse(file) or _parse_with_diagnosis(file))
-
-
-def _parse_with_diagnosis(file: str) -> Any:
-    # These modules import the plugin, which is slow, and only an invalid file needs them.
+    if parser := conf_file.parse(file):
+        with suppress(CommandError):
+            found = server_of(file, parser)
+            if found.url.startswith("http") or os.path.exists(found.url.removeprefix("unix://")):
+                return found
+    # The file may need supervisord's variables or directory. These modules are slow to import.
     from supvisors.cli.conf import supervisor_conf, supervisor_errors
 
     reading = supervisor_conf.read(file)
     if reading.parser is None:
         raise CommandError(str(supervisor_errors.as_problems(reading.errors[0], reading)[0]))
-    return reading.parser
+    return reading.client()

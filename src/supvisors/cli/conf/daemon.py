@@ -1,0 +1,77 @@
+"""Finds the running supervisord whose environment and directory apply to a configuration file."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Container, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any, Final
+
+from supervisor.datatypes import name_to_uid
+
+from supvisors.cli.conf.interpreter_search import Interpreter, running_with, unit_user
+from supvisors.cli.errors import conceal_in_messages
+from supvisors.client import conf_file
+
+#: The options that distinguish the supervisords that share one file.
+_INSTANCE_OPTIONS: Final = ("identifier", "pidfile", "file", "port", "serverurl", "files")
+#: A login sets these variables, so their values in the shell do not select a supervisord.
+_LOGIN_VARIABLES: Final = {"HOME", "USER", "LOGNAME", "PWD", "TMPDIR", "XDG_RUNTIME_DIR"}
+
+
+def find_daemon(file: str) -> Interpreter | None:
+    """Return the only trusted supervisord that runs `file`, or None.
+
+    A supervisord is skipped if the shell's variables select another instance of the same file.
+    Later messages do not show the values that the file takes from the result's environment.
+    """
+    found = []
+    for daemon in running_with(file, _trusted_users(file)):
+        environment = daemon.environment
+        parser = conf_file.parse_without_validation(file, environment)
+        differing = {name for name in environment if environment[name] != os.environ.get(name)}
+        selecting = _variables(parser, _INSTANCE_OPTIONS) & os.environ.keys() - _LOGIN_VARIABLES
+        if differing.isdisjoint(selecting):
+            conceal_in_messages({n: environment[n] for n in differing & _variables(parser)})
+            found.append(daemon)
+    return found[0] if len(found) == 1 else None
+
+
+@contextmanager
+def paths_of(daemon: Interpreter | None) -> Iterator[None]:
+    """Resolve relative paths and `~` in the block as `daemon` does. With None, change nothing."""
+    with ExitStack() as restore:
+        if daemon is not None:
+            with suppress(OSError):  # our directory has been deleted
+                restore.callback(_enter, os.getcwd())
+            _enter(daemon.directory)
+            if home := daemon.environment.get("HOME"):
+                restore.callback(os.environ.update, HOME=os.path.expanduser("~"))
+                os.environ["HOME"] = home
+        yield
+
+
+def _enter(directory: str) -> None:
+    with suppress(OSError):  # after `sudo -u`, a process may be unable to enter its own directory
+        os.chdir(directory)
+
+
+def _trusted_users(file: str) -> set[int]:
+    """Return root, this user, the file's owner, and the user that the file or its unit names.
+
+    Any other user could start a process that names the file, to choose which paths we write to.
+    """
+    users = {0, os.geteuid(), unit_user(file)}
+    with suppress(OSError, ValueError):
+        users.add(os.stat(file).st_uid)
+        if parser := conf_file.parse_without_validation(file):
+            users.add(name_to_uid(parser.get("supervisord", "user", fallback="0")))
+    return users
+
+
+def _variables(parser: Any, options: Container[str] | None = None) -> set[str]:
+    """Return the names of the environment variables in these options, or in all options."""
+    items = (item for section in parser or () for item in parser.items(section))
+    values = (value for option, value in items if options is None or option in options)
+    return set(re.findall(r"%\(ENV_([^()]+)\)", " ".join(values)))
