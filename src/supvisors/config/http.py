@@ -38,6 +38,7 @@ class HttpSettings:
         port: None if the HTTP server is disabled.
         path: the URL prefix at the reverse proxy, such as `/supvisors`, or ''.
         anonymous: loopback clients get the role `watch` without a token. False behind a proxy.
+        own_names: the names of this machine, which are accepted in addition to `names`.
     """
 
     port: int | None
@@ -48,16 +49,19 @@ class HttpSettings:
     names: tuple[str, ...]
     path: str
     anonymous: bool
+    own_names: tuple[str, ...] = ()
 
     @property
     def url(self) -> str:
         """The origin at which a browser finds the HTTP server, without `path`."""
         if self.proxy and self.names:
             return f"https://{_in_url(self.names[0])}"
-        host = LOOPBACK if ipaddress.ip_address(self.host).is_unspecified else self.host
+        is_everywhere = ipaddress.ip_address(self.host).is_unspecified
+        host = LOOPBACK if is_everywhere else self.host
         if self.certificate is None:
             return f"http://{_in_url(host)}:{self.port}"
-        return f"https://{_in_url(self.names[0] if self.names else host)}:{self.port}"
+        names = self.names or (self.own_names if is_everywhere else ())
+        return f"https://{_in_url(names[0] if names else host)}:{self.port}"
 
 
 def _in_url(host: str) -> str:
@@ -136,6 +140,7 @@ HTTP_OPTIONS: Final = (
         (),
         "Host names that clients use to reach the server.",
         details=(
+            "The host's own name is always accepted. "
             "A request with another `Host` header gets status 421, except for [health "
             "checks](prometheus.md#health-checks)."
         ),

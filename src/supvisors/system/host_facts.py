@@ -31,6 +31,13 @@ def host_facts() -> HostFacts:
     return HostFacts(tuple(names), facts.addresses)
 
 
+def own_names() -> tuple[str, ...]:
+    """Return the host name, followed by its short form and its full forms in /etc/hosts."""
+    names = host_facts().names
+    short = names[0].partition(".")[0]
+    return tuple(dict.fromkeys((names[0], short, *(n for n in names if n.startswith(f"{short}.")))))
+
+
 def reachable_address() -> str:
     """Return the IP address at which other hosts most likely reach this one.
 

@@ -22,6 +22,7 @@ from supvisors.config.http import HttpSettings, parse_http
 from supvisors.config.problem import SECTION
 from supvisors.shared.files import opened
 from supvisors.shared.installation import extra_hint
+from supvisors.system.host_facts import own_names
 
 LIBRARIES: Final = ("starlette", "uvicorn", "h11", "wsproto", "prometheus_client")
 BACKLOG: Final = 1024
@@ -77,12 +78,17 @@ def read_http(section: ConfSection) -> HttpSettings:
         ConfigError: an option is invalid, or the `http` extra is not installed.
     """
     settings = parse_http(section.options, section.problems, section.where)
-    missing = [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
+    missing = missing_libraries()
     if missing and settings.port is not None:
         problem = f"the HTTP server requires packages that are not installed: {', '.join(missing)}"
         hint = f"First {extra_hint('http')}, then run 'supervisorctl start supvisors_http'"
         raise section.error("http_port", problem, hint)
-    return settings
+    return replace(settings, own_names=own_names())
+
+
+def missing_libraries() -> list[str]:
+    """Return the modules of the `http` extra that are not installed."""
+    return [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
 
 
 def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | None:

@@ -11,6 +11,7 @@ import pwd
 import webbrowser
 from pathlib import Path
 from typing import Annotated
+from urllib.parse import urlsplit
 
 import typer
 
@@ -22,6 +23,7 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import WAIT_TIMEOUT_S
+from supvisors.config.addresslist import is_loopback
 from supvisors.shared.plain_text import json_text
 from supvisors.system.atomic_file import make_directory, write_file
 
@@ -50,8 +52,14 @@ def page(
     link = server.call(conf, "open_session", role.value, user_name())
     print_result("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
-    if has_screen and not no_browser and not as_json:
-        open_link(link)
+    if as_json or (has_screen and not no_browser and open_link(link)):
+        return
+    url = urlsplit(link)
+    if is_loopback(url.hostname or ""):
+        print_error(
+            "the link is valid for a minute. To open it on another machine, first run there: "
+            f"ssh -L {url.port}:{url.netloc} {user_name()}@{os.uname().nodename}"
+        )
 
 
 def user_name() -> str:
@@ -63,8 +71,8 @@ def user_name() -> str:
     return name if CALLER_NAME.fullmatch(name) else f"uid-{os.getuid()}"
 
 
-def open_link(link: str) -> None:
-    """Open a secret link in a browser, through a redirect file that only this user can read."""
+def open_link(link: str) -> bool:
+    """Open a secret link through a private redirect file; return whether a browser started."""
     cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     file = Path(cache, "supvisors", "page.html").absolute()
     redirect = f'<meta http-equiv="refresh" content="0;url={html.escape(link)}">\n'
@@ -75,9 +83,10 @@ def open_link(link: str) -> None:
         print_error(
             f"cannot write {file} ({error.strerror}). Hint: open the link in a browser yourself"
         )
-        return
-    if not webbrowser.open(file.as_uri()):
+        return False
+    if not (is_open := webbrowser.open(file.as_uri())):
         print_error("no browser was found. Hint: open the link yourself")
+    return is_open
 
 
 @hooks.callback()

@@ -31,7 +31,7 @@ def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
     host = request.headers.get("host", "").lower()
     reached = (request.scope.get("server") or (settings.host,))[0].removeprefix(_MAPPED)
     names = dict.fromkeys([*settings.names, reached, "127.0.0.1", "localhost", "::1"])
-    if _name_in(host) not in names:
+    if _name_in(host) not in (*names, *settings.own_names):
         problem = f"the Host header '{host}' is not a name of this server ({', '.join(names)})"
         raise HttpError(
             "MISDIRECTED_REQUEST", f"{problem}. Hint: to allow this name, add it to http_names"
