@@ -40,6 +40,7 @@ from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from supvisors.rules import parse_rules
 from tests.cli.harness import SERVER, write
+from tests.cli.test_init import snapshot
 from tests.journal.harness import RecordingLog
 from tests.ports import HOST, internal_port
 
@@ -96,12 +97,12 @@ class Director:
 
     async def join(self, line: str, conf: str, name: str = "") -> str:
         """Try to join; return the error message, or '' on success."""
-        before = Path(conf).read_bytes()
+        before = snapshot(Path(conf).parent)
         try:
             asked = AddressEntry(name, "", internal_port())
             await asyncio.to_thread(join_cluster, line, asked, conf, example=False, reload=False)
         except CommandError as error:
-            assert Path(conf).read_bytes() == before
+            assert snapshot(Path(conf).parent) == before
             return str(error)
         return ""
 
@@ -309,7 +310,7 @@ def test_an_invited_host_gets_a_reserved_name_only_after_approval(
         line = director.admission.invite(60)
         assert "the name gamma is reserved" in await director.join(line, conf)
         assert len(director.roster) == 2
-        director.store.add("gamma", key_target_of(conf).store.public())
+        director.store.add("gamma", key_target_of(conf).store.init())
         assert await director.join(line, conf) == ""
 
     run_scenario(director, scenario)

@@ -26,6 +26,7 @@ NAMES = ("alpha", "beta", "gamma")
 PLAIN = BASE.replace(RPC, "").replace("identifier = alpha\n", "").format(user="root")
 INCLUDE = "[include]\nfiles = conf.d/*.conf\n"
 OWN_PROGRAM = "[program:mine]\ncommand = sleep 1000\nstartsecs = 0\n"
+OUR_GROUPS = ("supvisors", "supvisors_http")
 EXAMPLE = ("example:example_db", "example:example_web")
 
 
@@ -73,7 +74,7 @@ class Hosts:
         found: dict[str, list[str]] = {}
         for name in names:
             for info in self.by_name[name].rpc().supervisor.getAllProcessInfo():
-                if info["statename"] == "RUNNING" and info["group"] != "supvisors":
+                if info["statename"] == "RUNNING" and info["group"] not in OUR_GROUPS:
                     found.setdefault(f"{info['group']}:{info['name']}", []).append(name)
         return found
 

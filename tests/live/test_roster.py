@@ -331,7 +331,11 @@ def test_cluster_grows_to_six_hosts_and_shrinks_to_two_while_running(
             six = list(hosts.by_name)
             grown = admin.pids(*six)
             assert grown.items() >= first.items()
-            assert {program for _, program in grown.keys() - first} == {"supvisors", "ntp"}
+            assert {program for _, program in grown.keys() - first} == {
+                "supvisors",
+                "supvisors_http",
+                "ntp",
+            }
             wait_for(lambda: client.flips.keys() == set(six), "events of all hosts")
 
             replace_key(admin)

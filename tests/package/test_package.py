@@ -84,7 +84,7 @@ def test_installing_restarts_nothing_and_changes_no_configuration(host: Host) ->
 def test_a_reload_loads_the_plugin_into_the_supervisord_that_was_running(host: Host) -> None:
     supervisord, _ = pids(host)
     host.run("supvisors init --reload --yes")
-    host.run(f"sed -i '/^state_dir/a http_port = 65080' {GENERATED}")
+    host.run("test -s /var/log/supervisor/supvisors.log")
     host.run(f"cat >> {MAIN}", stdin=CTL_PLUGIN.encode())
     host.run("supvisors check; supervisorctl update")
     host.wait_for("supvisors status --check && curl --silent --fail http://127.0.0.1:65080/")

@@ -178,6 +178,8 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
     if faults := check_logfile(settings, _where(hello), os.geteuid()):
         raise _startup_error(faults)
     try:
+        if os.path.dirname(settings.logfile) == settings.state_dir:
+            make_directory(settings.state_dir)
         log.to_file(settings.logfile, settings.logfile_maxbytes, settings.logfile_backups)
     except OSError as error:
         raise _temporary_error(

@@ -86,6 +86,10 @@ class DirectorUnreachableError(Exception):
     """The inviting director did not respond. The message is one line with a hint."""
 
 
+class NoResponseError(DirectorUnreachableError):
+    """The director has received the request, so it may have added the host."""
+
+
 def find_route(invitation: Invitation) -> tuple[str, str]:
     """Return the director's IP address, and the local IP address from which it is reached.
 
@@ -134,7 +138,7 @@ def send_join_request(invitation: Invitation, ip: str, request: bytes) -> bytes:
                 "Hint: run 'supvisors cluster invite' again"
             )
         if not socket.poll(RESPONSE_TIMEOUT_S * 1000):
-            raise DirectorUnreachableError(
+            raise NoResponseError(
                 f"{invitation.director} did not respond within {RESPONSE_TIMEOUT_S} s. Hint: check "
                 "'supvisors status' on that host, then run this command again"
             )

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
-import shutil
 import signal
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, redirect_stdout, suppress
 from typing import Annotated, Final
 
@@ -18,6 +16,8 @@ from supvisors.cli.commands.setup_options import (
     ExampleOption,
     NameOption,
     ReloadOption,
+    Web,
+    WebOption,
     parse_host_port,
 )
 from supvisors.cli.conf.conf_option import ConfOption
@@ -27,14 +27,15 @@ from supvisors.cli.conf.key_target import KeyTarget
 from supvisors.cli.conf.marked_block import INIT, JOIN
 from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.starter_rules import starter_rules, with_example
+from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.conf.web_setup import web_or_default
 from supvisors.cli.remote import activate
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import YesOption
-from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
-from supvisors.rules import find_files, parse_rules
+from supvisors.rules import ClusterRules, find_files, parse_rules
 from supvisors.storage.directory_check import LOST_KEY_HINT
 from supvisors.storage.record_file import ROSTER
 from supvisors.system.host_facts import host_facts, reachable_address
@@ -45,6 +46,7 @@ _NAMES_SHOWN_MAX: Final = 5
 def init(
     example: ExampleOption = False,
     reload: ReloadOption = False,
+    web: WebOption = None,
     name: NameOption = None,
     host_port: Annotated[
         str | None,
@@ -65,8 +67,8 @@ def init(
     """Set up Supvisors on the first host of a cluster.
 
     This command adds Supvisors to your Supervisor configuration, or creates a configuration if
-    there is none. It also creates this host's key and a commented rules file. It shows the changes
-    and asks before it makes them. Running it again is safe.
+    there is none. It also creates this host's key and a commented rules file, and enables the web
+    UI. It shows the changes and asks before it makes them. Running it again is safe.
 
     Your existing programs stay under supervisord's control until you name them in the rules file.
     Do not run this command on the other hosts: add them with 'supvisors cluster invite'.
@@ -78,6 +80,7 @@ def init(
             host_port,
             example=example,
             reload=reload,
+            web=web,
             dry_run=dry_run,
             yes=yes,
         )
@@ -92,24 +95,22 @@ def _set_up(
     *,
     example: bool,
     reload: bool,
+    web: Web | None,
     dry_run: bool,
     yes: bool,
 ) -> dict[str, object]:
     """Show the planned changes, apply them unless `dry_run`, and return the `--json` output."""
-    is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
-    options, target = (_existing_host if is_set_up else _new_host)(setup, name, host_port)
-    rules = _rules_change(setup, target.settings, example=example)
-    changes = setup.plan(None if is_set_up else INIT, options, rules=rules, example=example)
+    changes, target = _plan(setup, name, host_port, web, example=example)
     with target.open() as store:
         needs_key = not store.has_own() and not setup.has_block(JOIN)
     has_work = bool(changes) or needs_key
     needs_reload = has_work or not activate.is_agent_running(setup.file)
     pid = setup.check_interpreter(reload=reload) if needs_reload else 0
+    setup.check_ports(target.settings.event_port, target.settings.local, reload=reload)
     if has_work:
-        _show_changes(changes, target, needs_key=needs_key, in_full=dry_run)
+        _show_changes(changes, target, setup.private_files, needs_key=needs_key, in_full=dry_run)
     else:
         print(f"Supvisors is already set up in {setup.block_file}. No file needs to change.")
-    setup.warn_of_ports_in_use(target.settings.event_port, target.settings.local)
     if reload and needs_reload:
         print(f"Reload supervisord. {activate.RELOAD_WARNING}")
     files = [change.file for change in changes]
@@ -124,13 +125,38 @@ def _set_up(
     if not yes and (has_work or (reload and needs_reload)):
         _confirm()
     if has_work:
-        _apply(changes, target, needs_key=needs_key)
+        _apply(setup, changes, target, needs_key=needs_key)
     if reload and needs_reload:
-        activate.reload_and_wait(setup.file, pid, lambda status: not status["plans"])
+        activate.reload_and_wait(setup.planned, pid, lambda status: not status["plans"])
         print(f"Supvisors is running on {target.settings.local.name}.")
     step = activate.activation_step(setup.file, pid) if needs_reload and not reload else ""
+    if step and not example and activate.is_agent_running(setup.file):
+        step = f"{activate.UPDATE_OWN_PROGRAMS}. Your programs keep running."
+    activate.announce_web(setup.planned, setup.conf_option, wait=reload and needs_reload)
     _print_next_steps(setup, target, step, example=example)
     return result
+
+
+def _plan(
+    setup: HostSetup, name: str | None, host_port: str | None, web: Web | None, *, example: bool
+) -> tuple[list[FileChange], KeyTarget]:
+    is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
+    options, target = (_existing_host if is_set_up else _new_host)(setup, name, host_port)
+    rules = _rules_change(setup, target.settings, example=example)
+    _check_web_is_not_reduced(setup, web)
+    web = (web or Web.OFF) if is_set_up else web_or_default(web)
+    block = JOIN if setup.has_block(JOIN) else INIT
+    changes = setup.plan(block, options, rules=rules, example=example, web=web)
+    if not is_set_up and os.path.exists(setup.rules_file):
+        _valid_rules(setup.rules_file, setup.planned)
+    return changes, target
+
+
+def _check_web_is_not_reduced(setup: HostSetup, web: Web | None) -> None:
+    option = "http_port" if web is Web.OFF else "http_host"
+    if web in (Web.OFF, Web.LOOPBACK) and option in setup.reading.collected.options:
+        problem = f"--web {web} does not remove the existing {option}, so no file was changed"
+        raise CommandError(problem, f"edit the http_ options in {setup.block_file}")
 
 
 def _new_host(
@@ -220,11 +246,7 @@ def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> Fil
         groups = {g: names for g, names in setup.reading.processes.items() if g != EXAMPLE_GROUP}
         rules = starter_rules(groups)
         return FileChange(file, None, with_example(rules) if example else rules)
-    found = examine_rules(file, None)
-    if found.rules is None:
-        problem = "the existing rules file has errors, so no file was changed"
-        raise CommandError(f"{problem}: {' '.join(map(str, found.faults))}")
-    if not example or found.rules.is_managed(EXAMPLE_GROUP):
+    if _valid_rules(file, None).is_managed(EXAMPLE_GROUP) or not example:
         return None
     after = with_example(before)
     with suppress(ConfigError):
@@ -234,8 +256,21 @@ def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> Fil
     raise CommandError(problem, "end the file with that tag, or leave out --example")
 
 
+def _valid_rules(file: str, reading: ParsedConf | None) -> ClusterRules:
+    found = examine_rules(file, reading)
+    if found.rules is None:
+        problem = "the existing rules file has errors, so no file was changed"
+        raise CommandError(f"{problem}: {' '.join(map(str, found.faults))}")
+    return found.rules
+
+
 def _show_changes(
-    changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool, in_full: bool
+    changes: Sequence[FileChange],
+    target: KeyTarget,
+    private_files: Iterable[str],
+    *,
+    needs_key: bool,
+    in_full: bool,
 ) -> None:
     """Print the planned changes. Without `in_full`, print only the lines that load Supvisors."""
     rules_file = target.settings.rules_file
@@ -243,6 +278,8 @@ def _show_changes(
         print(f"Use the existing rules in {rules_file}")
     if needs_key:
         print(f"Create this host's key in {target.store.directory}")
+    for file in private_files:
+        print(f"{'Use the existing' if os.path.exists(file) else 'Create'} {file}")
     for change in changes:
         loads_plugin = change is changes[-1] and INIT.is_in(change.after)
         is_shown = in_full or loads_plugin or change.before is not None
@@ -261,14 +298,14 @@ def _confirm() -> None:
         raise CommandError("nothing was changed")
 
 
-def _apply(changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool) -> None:
+def _apply(
+    setup: HostSetup, changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool
+) -> None:
     """Create the key and write the files. Undo all of it after an error or a signal."""
-    directory = target.settings.state_dir or ""
     with _interruptible(), ExitStack() as undo:
+        target.prepare(setup.private_files, undo)
         if needs_key:
-            if not os.path.lexists(directory):
-                undo.callback(shutil.rmtree, directory, ignore_errors=True)
-            with target.open(create=True) as store:
+            with target.open() as store:
                 store.init()
         for change in changes:
             undo.callback(change.revert)
@@ -314,10 +351,7 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
         print(
             f"Before hosts on other machines can join, correct address_list in {setup.block_file}."
         )
-    is_default = os.path.abspath(conf_file.find_default() or "") == setup.file
-    invite = "supvisors cluster invite"
-    if not is_default:
-        invite += f" -c {shlex.quote(setup.file)}"
+    invite = f"supvisors cluster invite{setup.conf_option}"
     if step:
         print(f"Next, {step}")
     print(f"{'Then' if step else 'Next'}, add each further host. With only two, a network failure")

@@ -1,7 +1,7 @@
 """The work that `supvisors cluster join` and `cluster leave` do on this host.
 
 `join` makes every check that it can before it contacts the cluster. It writes the configuration
-last, so an interrupted run can be repeated. Neither command replaces or removes this host's key.
+last, so an interrupted run can be repeated. Neither command replaces or removes an existing key.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import itertools
 import os
 import time
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import Any, Final
 
@@ -23,9 +23,11 @@ from supvisors.bus.invitation import (
 )
 from supvisors.bus.zmq.invitation_port import (
     DirectorUnreachableError,
+    NoResponseError,
     find_route,
     send_join_request,
 )
+from supvisors.cli.commands.setup_options import Web
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
@@ -33,11 +35,11 @@ from supvisors.cli.conf.key_target import KeyTarget, key_target_of
 from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
 from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.conf.web_setup import web_or_default
 from supvisors.cli.errors import print_notice
 from supvisors.cli.remote import activate, server
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import server_of
 from supvisors.config import AddressEntry, ConfigError, locate_in_files
 from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
@@ -57,7 +59,13 @@ _STORED_DATA: Final = "the host list and the keys"
 
 
 def join_cluster(
-    line: str, requested: AddressEntry, conf: str | None, *, example: bool, reload: bool
+    line: str,
+    requested: AddressEntry,
+    conf: str | None,
+    *,
+    example: bool,
+    reload: bool,
+    web: Web | None = None,
 ) -> None:
     """Join a cluster with an invitation. Empty fields of `requested` get their defaults.
 
@@ -70,60 +78,98 @@ def join_cluster(
     local = setup.local_options(requested.port or 0)
     target = setup.key_target(local)
     _check_not_in_cluster(setup, target)
-    setup.plan(JOIN, local, rules=_rules_change(setup, target, b""), example=example)
+    web = web_or_default(web)
+    # The cluster's options are not known yet. This one makes the plan write the block.
+    trial = {**local, "require_keys": "false"}
+    setup.plan(JOIN, trial, rules=_rules_change(setup, target, b""), example=example, web=web)
     pid = setup.check_interpreter(reload=reload)
-    own, welcome = _register(setup, target, invitation, requested)
+    own, welcome = _register(setup, target, invitation, requested, reload=reload)
     try:
-        _configure(setup, target, {**_cluster_options(own, welcome), **local}, welcome, example)
+        options = {**_cluster_options(own, welcome), **local}
+        _configure(setup, target, options, welcome, example=example, web=web)
     except CommandError as error:
         raise CommandError(
             f"{error}. The cluster already lists {own.name}, so use the same invitation again, or "
             f"first run 'supvisors cluster remove {own.name}' on {invitation.director}"
         ) from error
     print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
-    setup.warn_of_ports_in_use(
-        target.settings.event_port, AddressEntry(own.name, own.host, own.port)
-    )
     _warn_of_other_rules(target, welcome, invitation.director)
     _warn_of_autostart(setup, find_files(target.settings) or [setup.rules_file])
     if reload:
-        _reload(setup.file, pid, {own.name, invitation.director})
+        _reload(setup.planned, pid, {own.name, invitation.director})
     elif not example and activate.is_agent_running(setup.file):
-        print(f"Next, {_RESTART_AGENT}. Your programs keep running.")
+        print(f"Next, {_restart_step(setup.reading, setup.planned)}. Your programs keep running.")
     else:
         print(f"Next, {activate.activation_step(setup.file, pid)}")
+    activate.announce_web(setup.planned, setup.conf_option, wait=reload)
+
+
+def _restart_step(before: ParsedConf, after: ParsedConf) -> str:
+    """Return how to apply a change of `[supvisors]` without restarting the user's programs."""
+    had_web, has_web = ("http_port" in each.collected.options for each in (before, after))
+    if had_web != has_web:  # the agent's section changes too
+        return activate.UPDATE_OWN_PROGRAMS
+    return (
+        f"{_RESTART_AGENT}, then 'supervisorctl update supvisors_http'"
+        if has_web
+        else _RESTART_AGENT
+    )
 
 
 def _register(
-    setup: HostSetup, target: KeyTarget, invitation: Invitation, requested: AddressEntry
+    setup: HostSetup,
+    target: KeyTarget,
+    invitation: Invitation,
+    requested: AddressEntry,
+    *,
+    reload: bool,
 ) -> tuple[JoinRequest, Welcome]:
     """Ask the inviting host to add this host; return the request and the response."""
-    try:
-        ip, own_ip = find_route(invitation)
-        own = _own_entry(setup, target, requested, own_ip)
-        key = _own_key(target, invitation)
-        request = JoinRequest(
-            invitation.secret, own.name, own.host, own.port or 0, key, setup.reading.identifier
-        )
-        welcome = decode_welcome(send_join_request(invitation, ip, encode_join(request)))
-    except DirectorUnreachableError as error:
-        raise CommandError(str(error)) from error
-    if welcome.refusal:
-        raise CommandError(welcome.refusal)
+    with ExitStack() as undo:
+        try:
+            ip, own_ip = find_route(invitation)
+            own = _own_entry(setup, target, requested, own_ip)
+            setup.check_ports(target.settings.event_port, own, reload=reload)
+            target.prepare({}, undo)
+            key = _own_key(target, invitation)
+            request = JoinRequest(
+                invitation.secret, own.name, own.host, own.port or 0, key, setup.reading.identifier
+            )
+            welcome = decode_welcome(send_join_request(invitation, ip, encode_join(request)))
+        except (NoResponseError, KeyboardInterrupt) as error:
+            undo.pop_all()  # the cluster may have stored the key, so a retry needs the same one
+            raise CommandError(str(error) or "interrupted") from error
+        except DirectorUnreachableError as error:
+            raise CommandError(str(error)) from error
+        if welcome.refusal:
+            raise CommandError(welcome.refusal)
+        undo.pop_all()
     return request, welcome
 
 
 def _configure(
-    setup: HostSetup, target: KeyTarget, options: dict[str, str], welcome: Welcome, example: bool
+    setup: HostSetup,
+    target: KeyTarget,
+    options: dict[str, str],
+    welcome: Welcome,
+    *,
+    example: bool,
+    web: Web,
 ) -> None:
     """Write the keys, host list and rules that the cluster sent, and then the configuration."""
     rules = _rules_change(setup, target, welcome.rules)
     if rules is not None:
         options = {**options, "rules_file": rules.file}
-    changes = setup.plan(JOIN, options, rules=rules, example=example)
-    _save_cluster_state(target, welcome)
-    for change in _with_backup(changes, rules):
-        change.apply()
+    changes = _with_backup(setup.plan(JOIN, options, rules=rules, example=example, web=web), rules)
+    with ExitStack() as undo:
+        target.prepare(setup.private_files, undo)
+        undo.callback(_forget_other_hosts, target)
+        _save_cluster_state(target, welcome)
+        for change in changes:
+            undo.callback(change.revert)
+            change.apply()
+        undo.pop_all()
+    for change in changes:
         print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
 
 
@@ -281,13 +327,13 @@ def _warn_of_autostart(setup: HostSetup, files: list[str]) -> None:
             )
 
 
-def _reload(file: str, pid: int, hosts: set[str]) -> None:
+def _reload(planned: ParsedConf, pid: int, hosts: set[str]) -> None:
     """Reload supervisord, and wait until its agent reports `hosts` as running."""
 
     def running(status: Any) -> list[str]:
         return [e["address_name"] for e in status["addresses"] if e["statename"] == "RUNNING"]
 
-    status = activate.reload_and_wait(file, pid, lambda found: hosts <= set(running(found)))
+    status = activate.reload_and_wait(planned, pid, lambda found: hosts <= set(running(found)))
     print(f"Supvisors is running on {', '.join(running(status))}.")
 
 
@@ -331,10 +377,10 @@ def leave_cluster(conf: str | None, *, force: bool) -> None:
         change.apply()
         print(f"{'Removed' if change.after is None else 'Restored'} {change.file}")
     print(f"{name} has left the cluster.")
-    has_plugin = has_factory(supervisor_conf.read(reading.file), FACTORY)
-    step = (
-        _RESTART_AGENT if has_plugin else "run 'supervisorctl reload', which restarts its programs"
-    )
+    restored = supervisor_conf.read(reading.file)
+    step = "run 'supervisorctl reload', which restarts its programs"
+    if has_factory(restored, FACTORY):
+        step = _restart_step(reading, restored)
     print(f"Next, if supervisord is running, {step}.")
 
 
@@ -372,7 +418,7 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
         CommandError: the request is rejected, and `force` is not set.
     """
     try:
-        supervisord = server_of(reading.file, reading.parser)
+        supervisord = reading.client()
         if len(server.call_rpc(supervisord, "get_all_addresses_info")) < 2:
             return False
     except CommandError:

@@ -16,6 +16,7 @@ from supvisors.cli.commands.setup_options import (
     ExampleOption,
     NameOption,
     ReloadOption,
+    WebOption,
     parse_host_port,
 )
 from supvisors.cli.conf.conf_option import ConfOption
@@ -182,6 +183,7 @@ def join(
     conf: ConfOption = None,
     example: ExampleOption = False,
     reload: ReloadOption = False,
+    web: WebOption = None,
 ) -> None:
     """Join this host to a cluster, using an invitation.
 
@@ -194,7 +196,7 @@ def join(
 
     requested = AddressEntry(name or "", *parse_host_port(place))
     invitation = sys.stdin.read() if line == "-" else line
-    join_cluster(invitation, requested, conf, example=example, reload=reload)
+    join_cluster(invitation, requested, conf, example=example, reload=reload, web=web)
 
 
 def leave(

@@ -3,12 +3,29 @@
 from __future__ import annotations
 
 import re
+from enum import StrEnum
 from typing import Annotated, Final
 
 import typer
 
 _HOST_PORT: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
 
+
+class Web(StrEnum):
+    """Where the web UI is served."""
+
+    LOOPBACK = "loopback"
+    NETWORK = "network"
+    OFF = "off"
+
+
+WebOption = Annotated[
+    Web | None,
+    typer.Option(
+        help="Where to serve the web UI: on loopback (the default), on the network with a "
+        "generated TLS certificate, or not at all.",
+    ),
+]
 NameOption = Annotated[
     str | None,
     typer.Option(

@@ -21,6 +21,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
+from supvisors.cli.commands.setup_options import Web
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.interpreter import check_interpreter
@@ -31,24 +32,29 @@ from supvisors.cli.conf.interpreter_search import (
 )
 from supvisors.cli.conf.key_target import KeyTarget
 from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
+from supvisors.cli.conf.owner import Owner, owner_of
 from supvisors.cli.conf.places import value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import settings_of
-from supvisors.cli.conf.start_faults import start_faults
+from supvisors.cli.conf.start_faults import configured_user, is_denied, start_faults
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
+from supvisors.cli.conf.web_setup import certificate_files, web_options
 from supvisors.cli.demo import example_app
 from supvisors.cli.errors import print_notice
+from supvisors.cli.remote.activate import check_reload
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
-from supvisors.config import AddressEntry, ConfigError, ConfigProblem, locate_in_files
+from supvisors.config import AddressEntry, ConfigError, ConfigProblem, Settings, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.keys import KeyStore
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.shared.expansion import expand
+from supvisors.shared.exposure import exposed
 from supvisors.shared.state_dir import SYSTEM_DIRECTORY, other_owner
 from supvisors.storage import directory_check
 from supvisors.system.host_facts import host_facts
+from supvisors.web import startup
 
 #: The rules file, in the directory of the main configuration file.
 RULES_NAME: Final = "supvisors-rules.xml"
@@ -76,6 +82,8 @@ class HostSetup:
         file: the absolute path of the main file.
         is_new: the main file does not exist yet.
         reading: the configuration before the change.
+        planned: the configuration after the changes of the last `plan`.
+        private_files: the content of the files that this plan needs in `state_dir`, by path.
 
     Raises:
         CommandError: Supervisor cannot load the configuration as it is now.
@@ -87,13 +95,19 @@ class HostSetup:
         self.file = os.path.abspath(conf or conf_file.find_default() or default)
         self.is_new = content_of(self.file) is None
         self._is_system = os.geteuid() == 0 and self.file in SYSTEM_CONFS
-        self._run_directory = "/var/run" if self._is_system else "%(here)s"
         self._base = _NEW_CONF.format(
             log_directory="/var/log" if self._is_system else "%(here)s",
-            run_directory=self._run_directory,
+            run_directory="/var/run" if self._is_system else "%(here)s",
         )
         self.reading = self._read(b"", f"Supervisor cannot load {self.file} as it is now")
-        self._planned = self.reading
+        self.planned = self.reading
+        self.private_files: dict[str, bytes] = {}
+
+    @property
+    def conf_option(self) -> str:
+        """The text to append to a suggested command so that it uses this configuration."""
+        is_default = os.path.abspath(conf_file.find_default() or "") == self.file
+        return "" if is_default else f" -c {shlex.quote(self.file)}"
 
     @property
     def rules_file(self) -> str:
@@ -121,7 +135,7 @@ class HostSetup:
         Call `plan` first.
 
         Args:
-            reload: the user asked for a reload, so supervisord must be running.
+            reload: the user asked for a reload, so supervisord must be running and accessible.
 
         Returns:
             The pid of supervisord, or 0 if it is not running.
@@ -136,7 +150,7 @@ class HostSetup:
                 f"failed: {found.problem.problem}. {found.problem.hint}. After that, run this "
                 "command again"
             )
-        faults = list(start_faults(self._planned, found.interpreter))
+        faults = list(start_faults(self.planned, found.interpreter))
         _reject(faults, "supervisord could not start with the new configuration")
         pid = 0 if found.interpreter is None else found.interpreter.pid
         if pid and not uses_file(pid, self.file):  # another supervisord with the same pid file
@@ -147,18 +161,23 @@ class HostSetup:
                 "changed",
                 "run this command without --reload, and start supervisord afterwards",
             )
+        if reload:
+            check_reload(self.planned, pid)
         return pid
 
-    def warn_of_ports_in_use(self, event_port: int, local: AddressEntry) -> None:
-        """Print a warning for each port of the new agent that is in use."""
+    def check_ports(self, event_port: int, local: AddressEntry, *, reload: bool) -> None:
+        """Warn of each port of the new agent that is in use, or with `reload` raise an error."""
         if self.has_plugin:  # the running agent may be using them
             return
         for warning in examine_ports(self.reading, event_port, local)[1]:
             if warning.section == SECTION:
-                print_notice(
-                    f"{warning.problem}, but Supvisors needs that port. Hint: free it, or set "
-                    f"another {warning.option} in [{SECTION}]"
+                text = (
+                    f"{warning.problem}, but Supvisors needs that port. Hint: free it, or choose "
+                    "other ports with --at HOST:PORT"
                 )
+                if reload:
+                    raise CommandError(f"no file was changed, because {text}")
+                print_notice(text)
 
     def has_block(self, block: MarkedBlock) -> bool:
         """Return whether any file of the configuration contains this block of generated lines."""
@@ -196,6 +215,9 @@ class HostSetup:
             options["event_port"] = str(port + 1)
         if not self.reading.parser.has_option(SECTION, "state_dir"):
             options["state_dir"] = self._state_dir()
+        if "logfile" not in self.reading.collected.options:
+            state_dir = {name: options[name] for name in options.keys() & {"state_dir"}}
+            options["logfile"] = self._logfile(self.key_target(state_dir).settings)
         return options
 
     def key_target(self, options: Mapping[str, str]) -> KeyTarget:
@@ -209,28 +231,31 @@ class HostSetup:
 
     def plan(
         self,
-        block: MarkedBlock | None,
+        block: MarkedBlock,
         options: Mapping[str, str],
         *,
         rules: FileChange | None,
         example: bool,
+        web: Web,
     ) -> list[FileChange]:
         """Return the file changes that add Supvisors, in order, after validating their result.
 
         Args:
-            block: the comment lines that enclose the generated options and sections. With None, no
-                options or sections are added.
+            block: the comment lines that enclose the generated options and sections, if any.
             rules: the change of the rules file, if any.
             example: add the example programs, unless they are already there.
+            web: where to serve the web UI.
 
         Raises:
             CommandError: a file is not writable, or supervisord or the agent would not start.
         """
         self._check_agent_name()
+        written = self.reading.collected.options
+        options = {**options, **web_options(web, written, self.key_target(options).settings)}
         additions: dict[str, bytes] = {}
         if example and not self.has_block(EXAMPLE):
             additions[self.example_file] = EXAMPLE.around(self._example_lines())
-        if block is not None:
+        if options:
             earlier = additions.pop(self.block_file, b"")
             additions[self.block_file] = earlier + block.around(self._block_lines(options))
         changes = [rules] if rules is not None else []
@@ -245,8 +270,9 @@ class HostSetup:
             raise CommandError(
                 problem, "use a narrower pattern in [include], such as conf.d/*.conf"
             )
-        self._planned = self._read(b"".join(additions.values()))
-        self._validate(self._planned, options)
+        self.planned = self._read(b"".join(additions.values()))
+        self._validate(self.planned, options)
+        self.private_files = certificate_files(options)
         return changes
 
     @property
@@ -273,14 +299,35 @@ class HostSetup:
         if self.reading.server_count:
             return []
         url = value_of(self.reading, "supervisorctl", "serverurl")
-        here = _escape(os.path.dirname(self.file))
-        path = f"{self._run_directory.replace('%(here)s', here)}/supervisor.sock"
+        path = _escape(os.path.join(self._socket_directory(), "supervisor.sock"))
         if url.startswith("unix://"):
             return ["[unix_http_server]", f"file = {url.removeprefix('unix://')}", ""]
         return [
             *("[unix_http_server]", f"file = {path}", ""),
             *("[supervisorctl]", f"serverurl = unix://{path}", ""),
         ]
+
+    def _socket_directory(self) -> str:
+        """Return the usual directory, or if supervisord cannot write there, one that it uses."""
+        usual = "/var/run" if self._is_system else os.path.dirname(self.file)
+        used = map(os.path.dirname, (self.reading.pidfile, self.reading.logfile))
+        writable = (path for path in (usual, *used) if not is_denied(self._supervisord_user, path))
+        return usual if self.is_new else next(writable, usual)
+
+    def _logfile(self, settings: Settings) -> str:
+        """Return a path beside supervisord's log if the agent can use it, or one in `state_dir`."""
+        directory, name = os.path.split(self.reading.logfile)
+        # Several supervisords can share a directory, but not a log.
+        suffix = ".log" if name == "supervisord.log" else f"-{name}"
+        path = os.path.join(directory, SECTION + suffix)
+        user = owner_of(settings)
+        if (
+            is_denied(user, directory)
+            or (os.path.exists(path) and is_denied(user, path, os.W_OK))
+            or exposed(directory, {user.uid if user else os.geteuid()}, to_groups=False)
+        ):
+            return os.path.join(settings.state_dir or "", f"{SECTION}.log")
+        return path
 
     def _example_lines(self) -> list[str]:
         sections = [f"{kind}:{EXAMPLE_GROUP}" for kind in ("group", "program")]
@@ -299,11 +346,14 @@ class HostSetup:
     def _agent_user(self) -> str | None:
         """The name or number of the user that the agent will run as, if that is known."""
         written = self.reading.collected.options.get("user", "").strip()
-        if user := written or self.reading.parser.saneget("supervisord", "user", ""):
-            return str(user)
+        user = self._supervisord_user
+        return written or (str(user.uid) if user else None)
+
+    @cached_property
+    def _supervisord_user(self) -> Owner | None:
         with suppress(UnknownInterpreterError):  # `check_interpreter` reports it
-            if (owner := find_interpreter(self.reading).user) is not None and not self.is_new:
-                return str(owner.uid)
+            if not self.is_new:
+                return configured_user(self.reading) or find_interpreter(self.reading).user
         return None
 
     def _state_dir(self) -> str:
@@ -354,6 +404,7 @@ class HostSetup:
                 )
 
     def _validate(self, reading: ParsedConf, options: Mapping[str, str]) -> None:
+        reading.client()  # the command needs it after the change
         for server in () if self.reading.server_count else reading.servers:
             if _is_listening(server["file"]):
                 raise CommandError(
@@ -374,6 +425,7 @@ class HostSetup:
         problem = "the agent could not start with the new configuration"
         try:
             settings, _ = settings_of(reading)
+            startup.read_http(startup.read_sections({SECTION: reading.http_sections[SECTION]})[0])
         except ConfigError as error:
             _reject(error.problems, problem)
             raise
@@ -385,10 +437,9 @@ class HostSetup:
         settings = replace(settings, user=self._agent_user)  # root creates the keys for that user
         # The keys do not exist yet.
         alone = replace(settings, addresses=(settings.local,), event_host=None, require_keys=False)
-        _reject(
-            directory_check.inspect_state_dir(alone, locate_in_files(*reading.files)).faults,
-            problem,
-        )
+        where = locate_in_files(*reading.files)
+        _reject(directory_check.inspect_state_dir(alone, where).faults, problem)
+        _reject(directory_check.check_logfile(alone, where), problem)
         return KeyTarget(settings, KeyStore(settings.state_dir or ""))
 
 

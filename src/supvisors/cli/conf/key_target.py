@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+import os
+import shutil
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
 from supvisors.cli.conf import supervisor_conf
@@ -13,6 +15,7 @@ from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import ConfigError, Settings
 from supvisors.keys import KeysError, KeyStore
+from supvisors.system.atomic_file import make_directory, write_file
 
 
 @dataclass(frozen=True)
@@ -48,6 +51,33 @@ class KeyTarget:
                 ) from error
         with as_command_error(), acting_as(owner):
             yield self.store
+
+    def prepare(self, files: Mapping[str, bytes], undo: ExitStack) -> None:
+        """Create `state_dir` and, unless they all exist, these private files (by path) in it.
+
+        `undo` removes them again, together with a key that is created afterwards.
+
+        Raises:
+            CommandError: the directory or a file cannot be created.
+        """
+        directory = self.settings.state_dir or ""
+        if not os.path.lexists(directory):
+            undo.callback(shutil.rmtree, directory, ignore_errors=True)
+        for path in (self.store.directory, self.store.own_path, *files):
+            if not os.path.lexists(path):
+                undo.callback(self._remove, path)
+        try:
+            with self.open(create=True):
+                make_directory(directory)
+                for path in () if all(map(os.path.exists, files)) else files:
+                    write_file(path, files[path])
+        except OSError as error:
+            problem = f"cannot write to {directory} ({error.strerror})"
+            raise CommandError(problem, "check its permissions and the free disk space") from error
+
+    def _remove(self, path: str) -> None:
+        with self.open(), suppress(OSError):
+            (shutil.rmtree if os.path.isdir(path) else os.unlink)(path)
 
 
 def load_settings(conf: str | None) -> tuple[str, Settings]:

@@ -29,7 +29,7 @@ class MarkedBlock:
         return self.begin + "".join(f"{line}\n" for line in lines).encode() + self.end
 
     def removed_from(self, content: bytes, file: str) -> bytes:
-        """Return `content` without this block.
+        """Return `content` without any block of this kind.
 
         Raises:
             CommandError: the closing marker is missing, or options follow that would lose their
@@ -50,6 +50,7 @@ class MarkedBlock:
                 "lines, and it would lose its section when they are removed",
                 "delete it, or write a section header such as [supvisors] above it",
             )
+        after = after and self.removed_from(after, file)
         if before and after and not before.endswith(b"\n"):
             before += b"\n"
         return before + after

@@ -47,7 +47,7 @@ def examine_ports(
             continue
         section = server["section"]
         value = f"{server['host']}:{server['port']}"
-        error = _bind_error(server["host"], server["port"])
+        error = bind_error(server["host"], server["port"])
         if error is None or error.errno == errno.EACCES:
             continue  # supervisord may be run by another user
         if error.errno == errno.EADDRINUSE:
@@ -62,7 +62,7 @@ def examine_ports(
             hint = "Use an IPv4 address of this host, for example: port = 127.0.0.1:9001"
             faults.append(problem_at(reading, section, "port", problem, hint, value))
     if event_port is not None:
-        error = _bind_error(EVENT_HOST, event_port)
+        error = bind_error(EVENT_HOST, event_port)
         if error is not None and error.errno == errno.EADDRINUSE:
             warnings += port_in_use_warnings(
                 reading, "supvisors", "event_port", EVENT_HOST, event_port
@@ -86,7 +86,7 @@ def _bus_port_warnings(reading: ParsedConf, local: AddressEntry) -> Iterator[Con
                 yield from port_in_use_warnings(reading, "supvisors", "internal_port", host, port)
 
 
-def _bind_error(host: str, port: int) -> OSError | None:
+def bind_error(host: str, port: int) -> OSError | None:
     """Try to bind a port, and return the error, or None on success."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -136,7 +136,7 @@ def port_in_use_warnings(
 
 def is_held_by_another(pid: int, host: str, port: int) -> bool:
     """Return True only if a port is certainly in use, and not by this process."""
-    error = _bind_error(host, port)
+    error = bind_error(host, port)
     if error is None or error.errno != errno.EADDRINUSE:
         return False
     with suppress(PermissionError):

@@ -255,8 +255,9 @@ def _moving_state_dir(reading: ParsedConf, settings: Settings) -> Iterator[Confi
 
 
 def _missing_log_directory(reading: ParsedConf, settings: Settings) -> Iterator[ConfigProblem]:
-    if settings.logfile and not os.path.isdir(os.path.dirname(settings.logfile)):
-        problem = f"the directory {os.path.dirname(settings.logfile)} does not exist"
+    directory = os.path.dirname(settings.logfile or "")
+    if settings.logfile and directory != settings.state_dir and not os.path.isdir(directory):
+        problem = f"the directory {directory} does not exist"
         hint = "Create the directory, or correct the path"
         yield problem_at(reading, SECTION, "logfile", problem, hint, settings.logfile)
 

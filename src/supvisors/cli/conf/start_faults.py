@@ -37,12 +37,15 @@ def start_faults(reading: ParsedConf, interpreter: Interpreter | None) -> Iterat
     pid = interpreter.pid if interpreter.pid and uses_file(interpreter.pid, reading.file) else 0
     if pid:
         yield from _missing_variables(reading, interpreter)
-    user = _configured_user(reading) or (user_of(pid) if pid else interpreter.user)
+    user = configured_user(reading) or (user_of(pid) if pid else interpreter.user)
+    if pid and is_denied(user, reading.file, os.R_OK):
+        problem = "supervisord would exit on a reload, because its user cannot read this file"
+        yield problem_at(reading, "supervisord", "user", problem, "Allow that user to read it")
     for server in reading.servers:
         section = server["section"]
         if "file" in server:
             directory = os.path.dirname(server["file"])
-            if user is not None and os.path.isdir(directory) and _is_denied(user, directory):
+            if user is not None and os.path.isdir(directory) and is_denied(user, directory):
                 problem = (
                     f"supervisord would exit on a start or reload, because its user (uid "
                     f"{user.uid}) cannot create a socket in {directory}"
@@ -73,7 +76,7 @@ def _missing_variables(reading: ParsedConf, interpreter: Interpreter) -> Iterato
                 yield problem_at(reading, section, option, problem, hint, value)
 
 
-def _configured_user(reading: ParsedConf) -> Owner | None:
+def configured_user(reading: ParsedConf) -> Owner | None:
     """Return the `user` of `[supervisord]`. supervisord switches to it before opening sockets."""
     with suppress(ValueError, KeyError):  # not set, or reported by Supervisor's parser
         user = pwd.getpwuid(name_to_uid(reading.parser.saneget("supervisord", "user", "")))
@@ -81,10 +84,10 @@ def _configured_user(reading: ParsedConf) -> Owner | None:
     return None
 
 
-def _is_denied(user: Owner, directory: str) -> bool:
-    """Return True only if the user certainly cannot create a file in the directory."""
-    is_us = user.uid == os.geteuid()
+def is_denied(user: Owner | None, path: str, mode: int = os.W_OK | os.X_OK) -> bool:
+    """Return True only if the user (None for this one) certainly lacks this access to a path."""
+    is_us = user is None or user.uid == os.geteuid()
     if not is_us and os.geteuid() != 0:
         return False
     with acting_as(None if is_us else user):
-        return not os.access(directory, os.W_OK | os.X_OK, effective_ids=True)
+        return not os.access(path, mode, effective_ids=True)

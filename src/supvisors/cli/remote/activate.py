@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import signal
+import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from supervisor.states import ProcessStates
 
+from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.remote import server
 from supvisors.cli.remote.own_agent import AGENT
 from supvisors.client.errors import CommandError
@@ -17,6 +22,8 @@ from supvisors.client.supervisord import Server
 
 #: A reload waits for every program to stop, and the agent then waits for the other hosts.
 READY_TIMEOUT_S: Final = 120.0
+WEB_TIMEOUT_S: Final = 30.0
+UPDATE_OWN_PROGRAMS: Final = "run 'supervisorctl update supvisors supvisors_http'"
 POLL_PERIOD_S: Final = 0.2
 RELOAD_WARNING: Final = (
     "A reload stops all programs of this supervisord, and then starts those with autostart = true."
@@ -45,13 +52,70 @@ def activation_step(file: str, pid: int) -> str:
     return f"run 'supervisorctl -c {file} reload'. {RELOAD_WARNING}"
 
 
-def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any:
+def check_reload(planned: ParsedConf, pid: int) -> None:
+    """Raise `CommandError` unless we can reload supervisord, and connect to it afterwards."""
+    client = planned.client()
+    is_reachable = _is_reachable(client, pid)
+    addressed = next((each for each in planned.servers if _is_at(each, client.url)), None)
+    if addressed is None and not (is_reachable and client.url.startswith("http")):  # a proxy
+        cause = f"it would not listen on {client.url}"
+        fix = "set serverurl in [supervisorctl] to the address of its server section"
+    elif addressed is not None and not _accepts(addressed, client):
+        cause = f"[supervisorctl] lacks the username and password of [{addressed['section']}]"
+        fix = "set serverurl, username and password there, with the password in plain text"
+    elif not is_reachable and os.geteuid() != 0 and not os.access(f"/proc/{pid}/environ", os.R_OK):
+        cause = "this user may neither connect to it nor send it a signal"
+        fix = "run this command as root"
+    else:
+        return
+    problem = f"--reload cannot control the supervisord of {planned.file}, because {cause}"
+    raise CommandError(f"{problem}, so no file was changed", fix)
+
+
+def _is_at(config: Mapping[str, Any], url: str) -> bool:
+    """Return whether a URL leads to one of `ParsedConf.servers`."""
+    if "file" in config:
+        return bool(
+            os.path.realpath(config["file"]) == os.path.realpath(url.removeprefix("unix://"))
+        )
+    with suppress(OSError, ValueError):
+        parts = urlsplit(url)
+        hosts = ("0.0.0.0", socket.gethostbyname(parts.hostname or ""))
+        return parts.port == config["port"] and socket.gethostbyname(config["host"]) in hosts
+    return False
+
+
+def _accepts(config: Mapping[str, Any], client: Server) -> bool:
+    password = client.password or ""
+    if (config["password"] or "").startswith("{SHA}"):
+        password = "{SHA}" + hashlib.sha1(password.encode(), usedforsecurity=False).hexdigest()
+    expected = config["username"], config["password"]
+    return not config["username"] or expected == (client.username, password)
+
+
+def announce_web(planned: ParsedConf, conf_option: str, *, wait: bool) -> None:
+    """Print how to open the web UI, if it is enabled. With `wait`, first let its server start."""
+    if (port := planned.collected.options.get("http_port")) is None:
+        return
+    client = planned.client()
+    has_socket = client.url.startswith("unix://")  # sign-in links require it
+    deadline_s = time.monotonic() + WEB_TIMEOUT_S
+    while wait and has_socket and time.monotonic() < deadline_s:
+        with suppress(CommandError):
+            server.call_rpc(client, "get_hooks")  # the HTTP server executes this query
+            break
+        time.sleep(POLL_PERIOD_S)
+    command = "page" if has_socket else "tokens add NAME --role operate"
+    print(f"To sign in to the web UI on port {port}, run 'supvisors {command}{conf_option}'.")
+
+
+def reload_and_wait(planned: ParsedConf, pid: int, is_ready: Callable[[Any], bool]) -> Any:
     """Reload supervisord; return the cluster's status once it has a master and `is_ready(status)`.
 
     Raises:
         CommandError: supervisord cannot be reloaded, or the agent is not ready in time.
     """
-    supervisord = server.find_server(file)
+    supervisord = planned.client()
     _reload(supervisord, pid)
     print("Reloading supervisord and waiting for Supvisors...", flush=True)
     deadline_s = time.monotonic() + READY_TIMEOUT_S
