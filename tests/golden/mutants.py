@@ -1191,6 +1191,7 @@ MUTANTS = (
     Mutant("status", "readiness_extended", "reported.execution == 1", "False"),
     Mutant("status", "requires_autorestart", " or run.phase is Phase.RESTART_DUE", ""),
     Mutant("placement", "requires_autorestart_host_lost", "is_local |= ", "is_local &= "),
+    Mutant("placement", "requires_autorestart_overloaded", "if is_ignored and", "if False and"),
     # New rules do not act on old failures.
     Mutant("status", "new_rules_restart_application", " and not cluster.predates_rules(run)", ""),
     Mutant("rounds", "new_rules_stop_application", " and not cluster.predates_rules(run)", ""),

@@ -7,6 +7,7 @@ import signal
 import socket
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 import pytest
@@ -39,16 +40,17 @@ print("1mready\033[0m")
 time.sleep(1000)
 """
 SLOW: Final = '<liveness exec="switch" period="1" failures="1" within="3600"/>'
+FORKS: Final = "directory = %(here)s\nstopwaitsecs = 3\ncommand = sh family.sh"
 PORT: Final = free_port()
 
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    family = "directory = %(here)s\nstopwaitsecs = 3\ncommand = sh family.sh"
     programs = {
-        "wrapper": (LIVENESS, f"{family} setsid"),
-        "hung": (LIVENESS, f"{family} setsid hangs"),
-        "crash": (LIVENESS, family),
+        "wrapper": (LIVENESS, f"{FORKS} setsid"),
+        "hung": (LIVENESS, f"{FORKS} setsid hangs"),
+        "crash": (LIVENESS, FORKS),
+        "held": (LIVENESS, FORKS),
         "slow": (SLOW, SLEEP),
         "never": ('<liveness exec="switch" period="1" failures="1" within="3"/>', SLEEP),
         "context": (
@@ -105,6 +107,37 @@ def test_crash_and_stop_of_a_checked_program_end_its_process_group(shop: Shop) -
     log = shop.host.agent_log()
     assert "warn process failed process=shop:crash state=EXITED signal=9" in log
     assert "=None" not in log
+
+
+def test_stop_cancels_an_autorestart_that_waits_for_old_children(shop: Shop) -> None:
+    children = start_family(shop, "held")
+    shop.wait("held", "READY")
+    os.kill(shop.pid("held"), signal.SIGKILL)
+    shop.host.wait_state("shop:held", "EXITED")
+    shop.stop("held")
+    assert not any(map(alive, children))
+    assert shop.host.info("shop:held")["statename"] == "STOPPED"
+
+
+@pytest.mark.parametrize("is_back_at_once", [True, False])
+def test_descendants_end_although_supervisord_dies(tmp_path: Path, is_back_at_once: bool) -> None:
+    programs = {"wrapper": (LIVENESS, f"{FORKS} setsid"), "adopted": (LIVENESS, FORKS)}
+    with running_shop(tmp_path, programs) as shop:
+        shop.file("family.sh").write_text(FAMILY)
+        children, adopted = (start_family(shop, name) for name in programs)
+        shop.file("wrapper.sick").touch()
+        wait_for(shop.file("wrapper.orderly").exists)
+        shop.host.kill()
+        shop.file("wrapper.sick").unlink()
+        if is_back_at_once:
+            shop.host.start()
+        wait_for(lambda: not any(map(alive, children)), shop.hosts.logs)
+        if not is_back_at_once:
+            shop.host.start()
+        shop.wait_tries("adopted", 2)
+        os.kill(shop.pid("adopted"), signal.SIGKILL)
+        wait_for(lambda: not any(map(alive, adopted)), shop.hosts.logs)
+        assert list(shop.host.directory.glob("*.overlap")) == []
 
 
 def test_liveness_failures_count_only_after_the_first_success(shop: Shop) -> None:

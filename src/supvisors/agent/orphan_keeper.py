@@ -284,7 +284,11 @@ class OrphanKeeper:
         with contextlib.suppress(OSError, AttributeError):
             fd = os.pidfd_open(entry.pid)
             self._fds[name] = fd
-            self._loop.add_reader(fd, self._poll)
+            self._loop.add_reader(fd, self._on_exit, name)
+
+    def _on_exit(self, name: str) -> None:
+        self._forget_fd(name)  # it stays readable while descendants are left
+        self._poll()
 
     def _kill_after_timeout(self, entry: PidEntry) -> None:
         """Kill the process if it is still running after `stopwaitsecs`, as supervisord would."""

@@ -45,6 +45,8 @@ class PidEntry:
             the HTTP server and event listeners.
         stopping: the cause of the stop in progress, or ''.
         run: the run that it belongs to, or None for the agent.
+        descendants: during a health restart, the PID and start time of each descendant. They count
+            as part of the process, even after it has exited.
     """
 
     group: str
@@ -58,6 +60,7 @@ class PidEntry:
     is_tied: bool = False
     stopping: str = ""
     run: Run | None = None
+    descendants: tuple[tuple[int, int], ...] = ()
 
     @property
     def namespec(self) -> str:
@@ -71,7 +74,7 @@ class PidEntry:
 
     def is_running(self) -> bool:
         """Return whether this process is still running, and its PID has not been reused."""
-        return start_time(self.pid) == self.started
+        return start_time(self.pid) == self.started or bool(self._live_descendants())
 
     def stop(self) -> None:
         """Send the stop signal, if the process is still running.
@@ -88,9 +91,15 @@ class PidEntry:
             OSError: this user may not signal the process.
         """
         self._send(signal.SIGKILL, self.killasgroup)
+        for pid in self._live_descendants():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+
+    def _live_descendants(self) -> list[int]:
+        return [pid for pid, started in self.descendants if start_time(pid) == started]
 
     def _send(self, number: int, as_group: bool) -> None:
-        if self.is_running():
+        if start_time(self.pid) == self.started:
             with contextlib.suppress(ProcessLookupError):  # it has just ended
                 (os.killpg if as_group else os.kill)(self.pid, number)
 
@@ -235,6 +244,7 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
             running.pop(change["ended"], None)
         else:
             run = change.pop("run", None)
+            change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
             running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
     # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
     entries = sorted(running.values(), key=lambda entry: not entry.is_tied)

@@ -13,18 +13,23 @@ class ProcessGroup:
 
     The kernel does not reuse the ID while the group has members. Use an instance only until
     `has_members` returns False, and call that often.
+
+    Attributes:
+        descendants: the PID and start time of each process that `add_descendants` has found.
     """
 
     def __init__(self, group_id: int) -> None:
         self._id = group_id
         self._member = 0
         self._is_empty = False
-        #: The start time of each added descendant, by PID.
+        self.descendants: tuple[tuple[int, int], ...] = ()
+        #: The start time of each descendant outside the group, by PID.
         self._outsiders: dict[int, int] = {}
 
     def add_descendants(self, tree: ProcessTree) -> None:
         """Add the descendants that have left the group. Only a living parent leads to them."""
         family = tree.family(*self._live_outsiders(), *([self._id] if self._has_group() else []))
+        self.descendants = tuple((p.pid, p.started) for p in family if p.pid != self._id)
         self._outsiders = {each.pid: each.started for each in family if each.group_id != self._id}
 
     def exists(self) -> bool:

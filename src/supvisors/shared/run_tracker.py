@@ -41,8 +41,11 @@ ERROR_LENGTH_MAX: Final = 200
 #: The delay before each restart of an unhealthy process. There are no more within the window.
 HEALTH_RESTART_DELAYS_S: Final = (0, 1, 2, 4, 8)
 HEALTH_RESTART_WINDOW_S: Final = 600
+#: A deferred `autorestart` waits this long for a new master, which covers an election.
+MASTER_WAIT_S: Final = 20
 
 _NO_INSTRUCTION: Final = Instruction("")
+_REPLACED_BY_UPDATE: Final = ACTIVE_PHASES | {Phase.CRASHED, Phase.RESTART_DUE, Phase.START_FAILED}
 _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.STOPPED_BY_UPDATE}
 
 
@@ -287,6 +290,10 @@ class RunTracker:
         If the result is False, the run has ended.
         """
         self._fence_expired()
+        since_s = self._silent_since_s
+        is_alone = since_s is not None and self._monotonic_s() >= since_s + MASTER_WAIT_S
+        if is_alone and self._is_connected() and not self.instruction(namespec).self_fence_s:
+            self._take_back_restart(namespec)
         phase = self._restarting.pop(namespec, None)
         if namespec in self._health_restarting:
             self._health_restarting.remove(namespec)
@@ -294,6 +301,28 @@ class RunTracker:
         if phase is not None and self.instruction(namespec).is_disabled:
             self._end(namespec, phase)
         return self.is_active(namespec)
+
+    def awaits_restart(self, namespec: str) -> bool:
+        """Return whether a process has exited or is stopping, and is going to be started again."""
+        is_local = namespec in self._restarting or namespec in self._health_restarting
+        return is_local or self._deferred_run(namespec) is not None
+
+    def _deferred_run(self, namespec: str) -> Run | None:
+        """Return the run whose `autorestart` was left to the master, unless that is obsolete."""
+        run = self.run(namespec)
+        if run is None or run.phase is not Phase.RESTART_DUE or self.is_stopped(namespec):
+            return None
+        instruction = self.instruction(namespec)
+        return None if instruction.assigned_to or instruction.is_disabled else run
+
+    def _take_back_restart(self, namespec: str) -> None:
+        """Begin the run that the master would begin for a deferred `autorestart`, if there is one.
+
+        Its ID invalidates a start command that is on its way.
+        """
+        if (run := self._deferred_run(namespec)) is not None:
+            successor = self._local_run(namespec, run.origin, run.generation)
+            self._begin(namespec, replace(successor, round=run.round, has_started=True))
 
     # --- stops -----------------------------------------------------------------------------
 
@@ -336,7 +365,9 @@ class RunTracker:
         """
         if self.leaving is not None:
             self._end(namespec, _LEAVING_PHASES[self.leaving])
-        elif self.is_active(namespec):
+            return
+        self._take_back_restart(namespec)
+        if self.is_active(namespec):
             if is_trusted:
                 since_s = self._silent_since_s
                 silent_ms = 0 if since_s is None else round((self._monotonic_s() - since_s) * 1000)
@@ -637,7 +668,7 @@ class RunTracker:
                 continue
             if caller is not None and self._local_stops.get(namespec) == caller:
                 self._forget_local_stop(namespec)
-            elif run.phase not in (*ACTIVE_PHASES, Phase.CRASHED, Phase.START_FAILED):
+            elif run.phase not in _REPLACED_BY_UPDATE:
                 continue
             self._forget_process(namespec)
             self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")

@@ -271,8 +271,16 @@ def test_autorestart_waits_for_requires_while_there_is_a_master(scenario: Scenar
     assert run(scenario, "start store").returncode == 0
     assert list(map(scenario.wait_running, names)) == ["gamma", "gamma"]
     assert run(scenario, "stop store").returncode == 0
-    scenario.stop_agents("alpha", "beta")
-    scenario.wait(lambda: not scenario.supvisors("gamma").get_status()["master"], "no master")
     for name in names:
         scenario.crash(name)
-    scenario.wait(lambda: list(map(scenario.starts, names)) == [3, 3], "autorestart applies")
+        wait_output(scenario, f"why {name}", "requires store:db, which is STOPPED")
+    scenario.supervisor("gamma").stopProcess("shop:worker")
+    scenario.stop_agents("alpha", "beta")
+    scenario.wait(lambda: scenario.running_on("shop:web"), "autorestart applies without a master")
+
+    scenario.start_agents("alpha", "beta")
+    scenario.wait_master()
+    assert run(scenario, "start store").returncode == 0
+    wait_output(scenario, "why shop:worker", "it was stopped on gamma")
+    scenario.assert_never(lambda: list(map(scenario.starts, names)) != [3, 2], "no further start")
+    assert scenario.running_on("shop:web") == ["gamma"]

@@ -232,6 +232,11 @@ def place(
             return name
     fitting = without_unhealthy([slot], cause, filter(fits, names))
     chosen = best_host(cluster, strategy_of(cluster, application, cause), fitting)
+    if chosen is None and cause.kind is CauseKind.AUTORESTART and cause.address in names:
+        # Supervisor's own restart would ignore the loading and the home too.
+        found = obstacle(cluster, slot, cause.address, failed_hosts)
+        is_ignored = found is Obstacle.OVERLOADED or found is Obstacle.NOT_HOME
+        return cause.address if is_ignored and cluster.host(cause.address).accepts_starts else None
     return chosen or _drained_origin(cluster, slot, cause, failed_hosts)
 
 

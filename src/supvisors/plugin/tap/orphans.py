@@ -70,9 +70,8 @@ class Takeover:
         self._adopted = []
         survivors = self._table.open(own_instance(supervisord.options))
         for entry in survivors:
-            must_exit = entry.is_tied or (
-                entry.run is not None and entry.run.phase in _REPLACED_PHASES
-            )
+            is_replaced = entry.run is not None and entry.run.phase in _REPLACED_PHASES
+            must_exit = entry.is_tied or is_replaced or bool(entry.descendants)
             self._guard.wrap(self._replace if must_exit else self._take_over, None)(entry)
 
     def watch(self, socket_map: dict[int, Any], on_replaced: Callable[[], None]) -> None:
@@ -298,6 +297,7 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) ->
         is_own_program(hooks.process) or isinstance(config, EventListenerConfig),
         stopping,
         run,
+        hooks.descendants,
     )
 
 

@@ -75,6 +75,7 @@ class ProcessHooks:
         notify: the socket of the current process, if it was spawned with a check that needs one.
         is_adopted: the current process was spawned by an earlier supervisord.
         spawned_mono_ns: when the current process was spawned, on the clock of `monotonic_ns`.
+        descendants: see `PidEntry`.
         stopped_s: when the last stop began, on `time.monotonic`.
     """
 
@@ -104,6 +105,7 @@ class ProcessHooks:
         self.notify: NotifySocket | None = None
         self.is_adopted = False
         self.spawned_mono_ns = 0
+        self.descendants: tuple[tuple[int, int], ...] = ()
         self.stopped_s = 0.0
         self._is_exit_deferred = False
         self._starting: tuple[int, int] | None = None  # wall and monotonic ns
@@ -244,6 +246,7 @@ class ProcessHooks:
     def note_spawn(self, mono_ns: int) -> None:
         """Record the time of a spawn, on the clock of `monotonic_ns`."""
         self.spawned_mono_ns = mono_ns
+        self.descendants = ()
         self.is_adopted = False
         self._fatal_reason = ""
 

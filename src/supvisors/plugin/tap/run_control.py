@@ -399,16 +399,21 @@ class RunControl:
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
         self._unhealthy[hooks] = ProcessGroup(hooks.process.pid)
         self._add_descendants(self._unhealthy[hooks])
+        hooks.descendants = self._unhealthy[hooks].descendants
         with hooks.causes.attributed_to(run.health_reason):
             hooks.process.stop()
         return None
 
     def cancel_restart(self, hooks: ProcessHooks) -> bool:
         """Record Supervisor's stop command if the process is being restarted; return if it was."""
-        if not self.tracker.is_health_restarting(hooks.namespec):
+        if not self.tracker.awaits_restart(hooks.namespec):
             return False
         hooks.causes.record_stop(self._supervisord.options.mood)
         self.tracker.stop_locally(hooks.namespec, self._caller(), is_trusted=not is_local())
+        if hooks.process.state == ProcessStates.EXITED:
+            hooks.process.change_state(ProcessStates.STOPPED)
+        elif not hooks.process.pid:
+            self._check_gone(hooks.namespec)
         return True
 
     def _respawn_unhealthy(self) -> None:
@@ -487,7 +492,8 @@ class RunControl:
         if not ((is_checked or (instruction.is_managed and config.killasgroup)) and group.exists()):
             return False
         is_stopping = bool(process.state == ProcessStates.STOPPING)
-        if not (is_stopping or instruction.keeps_running or _is_crash(status, config.exitcodes)):
+        is_unwanted = instruction.keeps_running or (is_checked and hooks.is_adopted)
+        if not (is_stopping or is_unwanted or _is_crash(status, config.exitcodes)):
             return False
         if is_checked or config.stopasgroup:
             group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)

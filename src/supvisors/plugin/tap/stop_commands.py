@@ -1,7 +1,7 @@
-"""Lets Supervisor's own stop commands cancel the restart of an unhealthy process.
+"""Lets Supervisor's own stop commands cancel a health restart, or an `autorestart` that waits.
 
-Such a process is already STOPPING, so Supervisor would skip it or report that it is not running.
-The plugin would then spawn a process that an operator wants stopped.
+Such a process is STOPPING or EXITED, so Supervisor would skip it or report that it is not running.
+It would then be started again, although an operator wants it stopped.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from typing import Any
 
 from supervisor import rpcinterface
 from supervisor.http import NOT_DONE_YET
-from supervisor.states import STOPPED_STATES
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import find_hooks, hooks_of
 from supvisors.plugin.tap.run_control import RunControl
+from supvisors.runs import ACTIVE_PHASES
 
 
 def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
@@ -36,16 +36,19 @@ def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
             return stop_one(self, name, wait)
 
         def wait_until_stopped() -> Any:
-            return True if hooks.process.state in STOPPED_STATES else NOT_DONE_YET
+            run = runs.tracker.run(hooks.namespec)
+            is_ending = run is not None and run.is_alive and run.phase not in ACTIVE_PHASES
+            return NOT_DONE_YET if is_ending else True
 
         wait_until_stopped.delay = 0  # type: ignore[attr-defined]
         return wait_until_stopped if wait else True
 
     def is_running_or_restarting(process: Any) -> bool:
         hooks = hooks_of(process)
-        is_restarting = hooks is not None and runs.tracker.is_health_restarting(hooks.namespec)
+        is_restarting = hooks is not None and runs.tracker.awaits_restart(hooks.namespec)
         return is_restarting or is_running(process)
 
     stopProcess.supvisors = True  # type: ignore[attr-defined]
     interface.stopProcess = stopProcess
     rpcinterface.isRunning = is_running_or_restarting  # it selects the processes of a group
+    rpcinterface.isNotRunning = lambda process: not is_running(process)  # and this, for a start
