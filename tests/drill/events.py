@@ -122,6 +122,12 @@ def send_signal(_: Cluster, host: Host, *, program: str, number: signal.Signals)
         os.kill(pid, number)
 
 
+def hang(_: Cluster, host: Host) -> None:
+    """Freeze gunicorn and its worker. Both hold the port, so both must be killed."""
+    with _ending(host, "gunicorn") as pid:
+        os.killpg(pid, signal.SIGSTOP)
+
+
 def full_disk(cluster: Cluster, host: Host) -> None:
     """Make the worker crash at its first order after each start, on this host only."""
     with _ending(host, "celery"):
@@ -171,6 +177,7 @@ EVENTS = {
     "partition": Event(partition),
     "crash": Event(partial(send_signal, program="celery", number=signal.SIGKILL)),
     "sigterm": Event(partial(send_signal, program="gunicorn", number=signal.SIGTERM)),
+    "hang": Event(hang),
     "full-disk": Event(full_disk),
     "redis-outage": Event(redis_outage),
     "staged-shutdown": Event(staged_shutdown),

@@ -18,6 +18,7 @@
     <program name="gunicorn">
       <start_sequence>2</start_sequence>
       <readiness http="http://127.0.0.1:8000/"/>
+      <liveness http="http://127.0.0.1:8000/" period="2"/>
     </program>
     <program name="nginx">
       <required>true</required>
