@@ -47,7 +47,7 @@ fast: $(DEV)  ## run the quick tests, which start no supervisord
 setup:  ## install the test tools, as far as your permissions allow (`make test` does this too)
 	@$(MAKE) --no-print-directory --jobs=4 \
 	  setup-python setup-java setup-go setup-http setup-cpp setup-page setup-net setup-top setup-nats \
-	  setup-redis setup-supervisor setup-notify
+	  setup-redis setup-supervisor setup-notify setup-package
 
 # A tool that cannot be installed does not stop the run: the test runner reports it as missing.
 setup-%:
@@ -83,7 +83,7 @@ test-interop: setup-python setup-java setup-cpp  ## test the Python, Java and C+
 test-browser: setup-python setup-page setup-net  ## test the web UI in Chromium; LONG=1 runs the demo from a fresh clone
 	@$(if $(LONG),SUPVISORS_LIVE_LONG=1) $(TEST) --part browser $(ARGS)
 
-test-netns: setup-python setup-net  ## run the tests in network namespaces (needs root)
+test-netns: setup-python setup-net setup-package  ## run the tests in network namespaces (needs root)
 	@$(TEST) --part netns $(ARGS)
 
 test-tools: setup-python setup-http setup-top setup-nats setup-redis setup-go setup-supervisor  ## run the tests that use tmux, curl, nginx, Prometheus and other programs

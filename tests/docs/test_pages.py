@@ -26,8 +26,8 @@ ROOT = Path(__file__).parents[2]
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 #: These need an HTTP server, so tests/web/test_pages.py runs them.
 HTTP_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
-#: These install the Debian package, and have their own tests in a private Debian root.
-DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md")
+#: These install Debian packages, and have their own tests in a private Debian root.
+DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md", "recipes.md")
 PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 #: The commands that a shell block may begin with. CI runs the `make` targets separately.

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import functools
 import os
+import platform
 import re
 import resource
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
@@ -161,6 +163,11 @@ def _has_time_slices() -> bool:
     return version >= [6, 12] and statistics.exists() and "se.slice" in statistics.read_text()
 
 
+def _is_debian_12() -> bool:
+    release = platform.freedesktop_os_release().get("VERSION_CODENAME")
+    return (release, sys.version_info.minor) == ("bookworm", 11)
+
+
 def _apt(packages: str) -> str:
     return f"sudo apt-get install {packages}"
 
@@ -207,6 +214,7 @@ REQUIREMENTS = {
         f"{_apt('iproute2')}, and run the tests as root (a container must be privileged)",
     ),
     "mmdebstrap": Requirement("netns", _programs("mmdebstrap"), _apt("mmdebstrap")),
+    "debian-12": Requirement("netns", _is_debian_12, "run the tests on Debian 12 with Python 3.11"),
     "user-namespaces": Requirement(
         "netns",
         lambda: _succeeds("unshare", "--user", "--map-root-user", "--net", "ip", "addr"),
