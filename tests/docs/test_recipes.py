@@ -20,7 +20,8 @@ from typing import TypeVar
 import psutil
 import pytest
 
-from tests.drill.observer import status_of
+from tests.drill.events import freeze
+from tests.drill.observer import status_of, supervised_pids
 from tests.live.harness import alive, wait_for
 from tests.package.debian_root import ROOT, debian_root
 from tests.package.hosts import Host, debian_hosts
@@ -39,6 +40,7 @@ FILE_BLOCK = re.compile(r"^```(?!sh)\w+\n(.*?)^```$", re.M | re.S)
 RECOVERY_S = 420.0
 
 PSQL = "runuser -u postgres -- psql -Atq"
+LIST_PROGRAMS = "ps -o args= -u postgres,redis,www-data,tomcat"
 CURL = "curl --silent --show-error --fail"
 #: For each program, the command of a client and a text in the correct response.
 CLIENTS = {
@@ -150,12 +152,11 @@ def wait_until(condition: Callable[[], object], what: str, host: Host, program: 
 def processes(host: Host, program: str) -> list[psutil.Process]:
     """Return the main process of a running program, followed by its descendants."""
     inner_pid = host.run(f"supervisorctl pid {program}")
-    for pid in (host.cgroup / "system.slice/supervisor.service/cgroup.procs").read_text().split():
+    for pid in supervised_pids(host):
         with suppress(OSError):  # the process has exited
-            if re.search(
-                rf"^NSpid:.*\s{inner_pid}$", Path(f"/proc/{pid}/status").read_text(), re.M
-            ):
-                main = psutil.Process(int(pid))
+            status = Path(f"/proc/{pid}/status").read_text()
+            if re.search(rf"^NSpid:.*\s{inner_pid}$", status, re.M):
+                main = psutil.Process(pid)
                 return [main, *main.children(recursive=True)]
     raise AssertionError(f"{program} does not run on {host.name}")
 
@@ -214,9 +215,7 @@ def test_hung_programs_are_replaced_with_all_their_processes(hosts: Hosts) -> No
     def hang(program: str) -> None:
         old = processes(alpha, program)
         # Unlike gunicorn and Celery, nginx does not replace hung workers by itself.
-        for process in old[1:] if program == "nginx" else old:
-            with suppress(psutil.NoSuchProcess):
-                process.suspend()
+        freeze(alpha, old[1:] if program == "nginx" else old)
         expect_replacement(alpha, program, old)
 
     concurrently(hang, CLIENTS)
@@ -234,6 +233,8 @@ def test_programs_move_after_a_power_cut_and_only_shared_data_survives(hosts: Ho
     alpha, beta, gamma = hosts.values()
     alpha.run(f"{PSQL} -c 'create table orders as select 42'")
     assert alpha.run("redis-cli exists key1") == "1"
+    for host in beta, gamma:
+        assert not host.attempt(LIST_PROGRAMS)[1]
     alpha.power_off()
     # The shared storage: beta gets the files as the power cut has left them.
     disk = io.BytesIO()
@@ -244,7 +245,7 @@ def test_programs_move_after_a_power_cut_and_only_shared_data_survives(hosts: Ho
     concurrently(lambda program: expect_service(beta, program), CLIENTS)
     assert beta.run(f"cd /; {PSQL} -c 'table orders'") == "42"
     assert beta.run("redis-cli exists key1") == "0"
-    assert gamma.attempt("ps -o args= -u postgres,redis,www-data,tomcat")[1] == ""
+    assert not gamma.attempt(LIST_PROGRAMS)[1]
 
 
 def test_programs_stop_without_sigkill_while_a_query_runs(hosts: Hosts) -> None:

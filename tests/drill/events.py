@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
+import psutil
+
 from tests.drill.cluster import Cluster, wait_until
-from tests.drill.observer import copies_on
+from tests.drill.observer import UNIT_CGROUP, copies_on
 from tests.live.cluster import pause
 from tests.package.hosts import Host
 
@@ -122,10 +124,25 @@ def send_signal(_: Cluster, host: Host, *, program: str, number: signal.Signals)
         os.kill(pid, number)
 
 
+def freeze(host: Host, processes: Iterable[psutil.Process]) -> None:
+    """Make processes hang until they are killed.
+
+    SIGSTOP is too mild, because the kernel sends SIGHUP and SIGCONT to the stopped processes of a
+    process group when their parent exits.
+    """
+    cgroup = host.cgroup / UNIT_CGROUP / "frozen"
+    cgroup.mkdir(exist_ok=True)
+    (cgroup / "cgroup.freeze").write_text("1")
+    for process in processes:
+        with suppress(ProcessLookupError):
+            (cgroup / "cgroup.procs").write_text(str(process.pid))
+
+
 def hang(_: Cluster, host: Host) -> None:
     """Freeze gunicorn and its worker. Both hold the port, so both must be killed."""
     with _ending(host, "gunicorn") as pid:
-        os.killpg(pid, signal.SIGSTOP)
+        main = psutil.Process(pid)
+        freeze(host, [main, *main.children()])
 
 
 def full_disk(cluster: Cluster, host: Host) -> None:

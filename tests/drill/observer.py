@@ -21,23 +21,29 @@ from tests.package.hosts import Host
 #: The network namespace from which the requests are sent.
 CLIENT = "client"
 PROGRAMS = ("redis", "celery", "gunicorn", "nginx")
+UNIT_CGROUP = "system.slice/supervisor.service"
 PERIOD_S = 0.1
 HEALTH_PERIOD_S = 1.0
 CONNECT_TIMEOUT_S = 0.3
 RESPONSE_TIMEOUT_S = 2.0
 
 
+def supervised_pids(host: Host) -> list[int]:
+    """Return the processes of the host's supervisor.service, with this machine's PIDs."""
+    pids: list[int] = []
+    for folder, _, _ in os.walk(host.cgroup / UNIT_CGROUP):
+        with suppress(OSError):  # the unit has stopped
+            pids += map(int, Path(folder, "cgroup.procs").read_text().split())
+    return pids
+
+
 def copies_on(host: Host) -> set[Copy]:
     """Return the copies in the host's process table, including those that outlive supervisord."""
-    try:
-        pids = (host.cgroup / "system.slice/supervisor.service/cgroup.procs").read_text().split()
-    except OSError:  # the unit has no processes
-        return set()
     found: set[Copy] = set()
-    for pid in pids:
+    for pid in supervised_pids(host):
         with suppress(OSError):  # the process has exited
             command = Path(f"/proc/{pid}/cmdline").read_text()
-            group = os.getpgid(int(pid))
+            group = os.getpgid(pid)
             found |= {Copy(name, host.name, group) for name in PROGRAMS if name in command}
     return found
 
