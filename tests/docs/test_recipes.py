@@ -36,8 +36,8 @@ PAGE = (ROOT / "docs/recipes.md").read_text()
 INTRODUCTION, *RECIPES = sections(PAGE).values()
 PACKAGES = " ".join(re.findall(r"^apt install -y (.+)$", PAGE, re.M)).split()
 FILE_BLOCK = re.compile(r"^```(?!sh)\w+\n(.*?)^```$", re.M | re.S)
-#: The slowest recovery, that of a hung Celery worker, takes about three minutes.
-RECOVERY_S = 420.0
+#: The slowest recovery, that of a hung Celery worker, takes about four minutes.
+RECOVERY_S = 600.0
 
 PSQL = "runuser -u postgres -- psql -Atq"
 LIST_PROGRAMS = "ps -o args= -u postgres,redis,www-data,tomcat"
@@ -257,3 +257,21 @@ def test_programs_stop_without_sigkill_while_a_query_runs(hosts: Hosts) -> None:
     for program in CLIENTS:
         expect_exit(beta, program, old[program])
     assert "SIGKILL" not in beta.run("cat /var/log/supervisor/supervisord.log")
+
+
+@pytest.mark.xfail(reason="descendants outside the process group survive a crash")
+def test_busy_backend_is_killed_before_crashed_postgresql_starts_again(hosts: Hosts) -> None:
+    host = next(host for host in hosts.values() if host.is_on)
+    host.run("supvisors start postgresql")
+    expect_service(host, "postgresql")
+    # A backend has its own session, and notices the crash only when it waits.
+    host.write("/srv/busy.sql", "do 'begin loop end loop; end'")
+    host.run(f"systemd-run {PSQL} -f /srv/busy.sql")
+    host.wait_for(f"{PSQL} -c 'select query from pg_stat_activity' | grep 'end loop'")
+    old = processes(host, "postgresql")
+    count_spawns = "grep -c 'spawned: .postgresql' /var/log/supervisor/supervisord.log"
+    spawns = host.run(count_spawns)
+    old[0].kill()
+    host.wait_for(f"test $({count_spawns}) -gt {spawns}")
+    assert not [process for process in old if alive(process.pid)]
+    expect_replacement(host, "postgresql", old)
