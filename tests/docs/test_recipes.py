@@ -259,7 +259,6 @@ def test_programs_stop_without_sigkill_while_a_query_runs(hosts: Hosts) -> None:
     assert "SIGKILL" not in beta.run("cat /var/log/supervisor/supervisord.log")
 
 
-@pytest.mark.xfail(reason="descendants outside the process group survive a crash")
 def test_busy_backend_is_killed_before_crashed_postgresql_starts_again(hosts: Hosts) -> None:
     host = next(host for host in hosts.values() if host.is_on)
     host.run("supvisors start postgresql")

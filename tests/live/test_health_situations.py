@@ -41,6 +41,8 @@ time.sleep(1000)
 """
 SLOW: Final = '<liveness exec="switch" period="1" failures="1" within="3600"/>'
 FORKS: Final = "directory = %(here)s\nstopwaitsecs = 3\ncommand = sh family.sh"
+DAEMON: Final = """directory = %(here)s
+command = sh -c 'setsid sleep 1000 </dev/null >/dev/null 2>&1 & echo $! > daemon.pid; wait'"""
 PORT: Final = free_port()
 
 
@@ -49,8 +51,9 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
     programs = {
         "wrapper": (LIVENESS, f"{FORKS} setsid"),
         "hung": (LIVENESS, f"{FORKS} setsid hangs"),
-        "crash": (LIVENESS, FORKS),
+        "crash": (LIVENESS, f"{FORKS} setsid"),
         "held": (LIVENESS, FORKS),
+        "daemon": (LIVENESS, DAEMON),
         "slow": (SLOW, SLEEP),
         "never": ('<liveness exec="switch" period="1" failures="1" within="3"/>', SLEEP),
         "context": (
@@ -96,7 +99,7 @@ def test_health_restart_ends_all_descendants_before_the_next_spawn(shop: Shop, n
     assert not shop.file(f"{name}.overlap").exists()
 
 
-def test_crash_and_stop_of_a_checked_program_end_its_process_group(shop: Shop) -> None:
+def test_crash_and_stop_of_a_checked_program_end_its_children(shop: Shop) -> None:
     start_family(shop, "crash")
     shop.wait("crash", "READY")
     os.kill(shop.pid("crash"), signal.SIGKILL)
@@ -107,6 +110,16 @@ def test_crash_and_stop_of_a_checked_program_end_its_process_group(shop: Shop) -
     log = shop.host.agent_log()
     assert "warn process failed process=shop:crash state=EXITED signal=9" in log
     assert "=None" not in log
+
+
+def test_stop_of_a_checked_program_spares_a_daemon_that_has_detached(shop: Shop) -> None:
+    shop.file("daemon.pid").touch()
+    shop.start("daemon")
+    pid = int(wait_for(shop.file("daemon.pid").read_text))
+    wait_program(pid, "sleep")
+    shop.stop("daemon")
+    assert alive(pid)
+    os.kill(pid, signal.SIGKILL)
 
 
 def test_stop_cancels_an_autorestart_that_waits_for_old_children(shop: Shop) -> None:

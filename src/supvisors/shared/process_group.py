@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Collection
 
 from supvisors.shared.pid_table import start_time
 from supvisors.shared.process_tree import ProcessTree, all_pids
@@ -26,9 +27,15 @@ class ProcessGroup:
         #: The start time of each descendant outside the group, by PID.
         self._outsiders: dict[int, int] = {}
 
-    def add_descendants(self, tree: ProcessTree) -> None:
-        """Add the descendants that have left the group. Only a living parent leads to them."""
-        family = tree.family(*self._live_outsiders(), *([self._id] if self._has_group() else []))
+    def add_descendants(self, tree: ProcessTree, pipes: Collection[int] = ()) -> None:
+        """Add the descendants that have left the group.
+
+        Args:
+            pipes: our ends of the leader's standard streams. They lead to descendants whose parent
+                has exited, such as PostgreSQL's backends, but not to a daemon that has detached.
+        """
+        own = [self._id] if self._has_group() else []
+        family = tree.family(*own, *self._live_outsiders(), *tree.attached_to(pipes))
         self.descendants = tuple((p.pid, p.started) for p in family if p.pid != self._id)
         self._outsiders = {each.pid: each.started for each in family if each.group_id != self._id}
 

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import os
+import select
 from collections import defaultdict
+from collections.abc import Collection
+from contextlib import suppress
+from functools import cached_property
 from typing import Final, NamedTuple
 
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
@@ -64,6 +68,27 @@ class ProcessTree:
             found |= new
             pending += new
         return [self._processes[pid] for pid in sorted(found) if pid in self._processes]
+
+    def attached_to(self, pipes: Collection[int]) -> list[int]:
+        """Return the PIDs of the processes that have one of our pipes as a standard stream."""
+        names = (f"pipe:[{os.fstat(pipe).st_ino}]" for pipe in pipes)
+        return [pid for name in names for pid in self._by_stream[name] if pid != os.getpid()]
+
+    @cached_property
+    def _by_stream(self) -> defaultdict[str, list[int]]:
+        found = defaultdict(list)
+        for pid in self._processes:
+            for descriptor in (0, 1, 2):
+                with suppress(OSError):
+                    found[os.readlink(f"/proc/{pid}/fd/{descriptor}")].append(pid)
+        return found
+
+
+def has_other_end(pipe: int) -> bool:
+    """Return whether any process still has the other end of a pipe."""
+    poller = select.poll()
+    poller.register(pipe, 0)  # only errors and hang-ups
+    return not poller.poll(0)
 
 
 def all_pids() -> list[int]:

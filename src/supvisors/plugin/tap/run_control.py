@@ -10,7 +10,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Container, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
@@ -26,11 +26,11 @@ from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
-from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
+from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.wake import Wakeups
 from supvisors.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
 from supvisors.shared.process_group import ProcessGroup
-from supvisors.shared.process_tree import ProcessTree
+from supvisors.shared.process_tree import ProcessTree, has_other_end
 from supvisors.shared.run_tracker import Rejection, RunTracker
 
 GROUP_POLL_S: Final = 0.02
@@ -475,7 +475,7 @@ class RunControl:
         After any other exit it is left alone: it may be a daemon that the program has started.
 
         This applies to programs with `killasgroup`, and to those with health checks, which test all
-        of a program's processes. A health restart includes the descendants in other groups.
+        of a program's processes. These include the descendants in other groups.
 
         Args:
             status: the leader's wait status.
@@ -489,11 +489,16 @@ class RunControl:
         instruction = self.tracker.instruction(hooks.namespec)
         is_checked = instruction.has_checks or hooks in self._unhealthy
         # `stopasgroup` implies `killasgroup`.
-        if not ((is_checked or (instruction.is_managed and config.killasgroup)) and group.exists()):
+        if not (is_checked or (instruction.is_managed and config.killasgroup)):
             return False
         is_stopping = bool(process.state == ProcessStates.STOPPING)
         is_unwanted = instruction.keeps_running or (is_checked and hooks.is_adopted)
         if not (is_stopping or is_unwanted or _is_crash(status, config.exitcodes)):
+            return False
+        pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS) if is_checked)
+        if in_use := [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]:
+            self._add_descendants(group, in_use)
+        if not group.exists():
             return False
         if is_checked or config.stopasgroup:
             group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)
@@ -507,13 +512,13 @@ class RunControl:
     def _has_remainder(self, namespec: str) -> bool:
         return any(remainder.namespec == namespec for remainder in self._remainders)
 
-    def _add_descendants(self, group: ProcessGroup) -> None:
+    def _add_descendants(self, group: ProcessGroup, pipes: Collection[int] = ()) -> None:
         with suppress(OSError):  # without /proc, the group itself can still be signalled
             self._tree = self._tree or ProcessTree()
-            group.add_descendants(self._tree)
+            group.add_descendants(self._tree, pipes)
 
     def _kill(self, remainder: _Remainder) -> None:
-        if remainder.group in self._unhealthy.values():
+        if remainder.group.descendants:
             self._add_descendants(remainder.group)  # it may have forked since the stop began
         self._guard.log("warn", f"killing the remaining processes of {remainder.namespec}")
         remainder.group.send(signal.SIGKILL)
