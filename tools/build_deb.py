@@ -37,8 +37,6 @@ PREFIX = Path("usr/lib/supvisors")
 LIBRARIES = PREFIX / f"lib/python{PYTHON}/site-packages"
 SYSTEM_LIBRARIES = Path("usr/lib/python3/dist-packages")
 DOCUMENTS = Path("usr/share/doc/supvisors-ng")
-#: Modules that come from Debian's packages. Supervisor 4.2 imports pkg_resources.
-SYSTEM_MODULES = ("supervisor", "pkg_resources")
 COMMANDS = ("supvisors", "supvisorsctl")
 COMPLETIONS = {
     "bash": "usr/share/bash-completion/completions/supvisors",
@@ -114,8 +112,9 @@ def connect_to_system() -> None:
     """Replace the bundled Supervisor with Debian's, and let supervisord import the plugin."""
     for folder in (TREE / LIBRARIES).glob("supervisor*"):
         shutil.rmtree(folder)
-    for module in SYSTEM_MODULES:
-        _link(LIBRARIES / module, SYSTEM_LIBRARIES / module)
+    # `supvisors check` must use supervisord's own parser, because 4.3 accepts more than 4.2.
+    _link(LIBRARIES / "supervisor", SYSTEM_LIBRARIES / "supervisor")
+    _write(LIBRARIES / "pkg_resources.py", (SOURCES / "pkg_resources.py").read_bytes())
     _link(SYSTEM_LIBRARIES / "supvisors", LIBRARIES / "supvisors")
     for name in COMMANDS:
         _write(f"usr/bin/{name}", (SOURCES / name).read_bytes())

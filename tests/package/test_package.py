@@ -28,6 +28,21 @@ RPC_INTERFACE = """
 [rpcinterface:supvisors]
 supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface
 """
+IMPORT_ALL = """
+import importlib, pathlib, supvisors
+top = pathlib.Path(supvisors.__file__).parent
+for file in top.rglob("[!_]*.py"):
+    importlib.import_module(".".join(file.relative_to(top.parent).with_suffix("").parts))
+"""
+#: Prints the object that Supervisor finds for each name in argv, or the type of the error.
+RESOLVE = """
+import sys, supervisor.options
+for name in sys.argv[1:]:
+    try:
+        print(supervisor.options.Options().import_spec(name))
+    except Exception as error:
+        print(type(error))
+"""
 #: Prints the file of each module in argv that the interpreter can find.
 LOCATE = """
 import importlib.util, json, os, sys
@@ -110,6 +125,29 @@ def test_system_python_and_bundled_python_do_not_see_each_others_libraries(host:
     for pid in agent, server:
         assert host.run(f"ps -ww -o args= {pid}").startswith(f"{PRIVATE_PYTHON} ")
         assert "dist-packages" not in host.run(f"cat /proc/{pid}/maps")
+
+
+def test_every_module_and_native_library_finds_its_dependencies(host: Host) -> None:
+    assert host.run(f"{PRIVATE_PYTHON} -I -", stdin=IMPORT_ALL.encode(), user="admin") == ""
+    libraries = host.run("find /usr/lib/supvisors -name '*.so' -exec ldd {} +")
+    assert "libzmq" in libraries
+    assert "not found" not in libraries
+
+
+def test_both_pythons_resolve_the_name_of_a_plugin_alike(host: Host) -> None:
+    names = "os:getcwd 'os : path.sep' sys os.getcwd os:missing missing:name os:a:b ''"
+    system, private = (
+        host.run(f"{python} - {names}", stdin=RESOLVE.encode())
+        for python in ("/usr/bin/python3", PRIVATE_PYTHON)
+    )
+    assert private == system
+
+
+def test_the_package_requires_the_python_that_it_was_built_for(host: Host) -> None:
+    minor = int(host.run("python3 -c 'import sys; print(sys.version_info.minor)'"))
+    assert host.run("ls /usr/lib/supvisors/lib") == f"python3.{minor}"
+    depends = host.run("dpkg-deb --field current.deb Depends").split(", ")
+    assert {f"python3 (>= 3.{minor})", f"python3 (<< 3.{minor + 1})"} <= set(depends)
 
 
 def test_the_bytecode_in_the_package_is_used(host: Host) -> None:
