@@ -4,6 +4,8 @@ PYTHON ?= python3
 export PYTHON
 # The package is built for the Python that Debian's supervisord runs on.
 DEBIAN_PYTHON := /usr/bin/python3
+# The releases on which `make test-package` tests it: Debian 12 and 13.
+DEBIAN ?= bookworm trixie
 # The tests start the same programs hundreds of times, so let Python cache their bytecode.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -97,8 +99,14 @@ test-supervisor-4.2: $(VENV_4_2)/.ready setup-net  ## run the tests with real su
 	  --logs build/test-logs/supervisor-4.2 --part python --part extended --part netns \
 	  $(or $(ARGS),tests/plugin tests/live tests/web tests/cli tests/docs)
 
-test-package: $(DEV) setup-net setup-package dist  ## test the release files and the tutorial on private Debian hosts (needs root)
-	SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP tests/package $(ARGS)
+test-package: $(addprefix test-package-,$(DEBIAN))  ## test the release files and the tutorial on private Debian 12 and 13 hosts (needs root): DEBIAN=trixie
+
+# The tests that do not depend on the Debian release run only with the first one.
+test-package-%: $(DEV) setup-net setup-package dist
+	SUPVISORS_DEBIAN=$* $(BIN)/python -m tests.package.build_package
+	SUPVISORS_DEBIAN=$* SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP --numprocesses $(CORES) --dist loadfile \
+	  $(if $(filter $*,$(firstword $(DEBIAN))),,$(patsubst %,--ignore tests/package/test_%.py,dist uv)) \
+	  tests/package $(ARGS)
 
 # The package is built again only if it is missing or older than its sources.
 drill: $(DEV) setup-net setup-package  ## measure the outages of a real service on three failing hosts (needs root): ARGS="pause crash"

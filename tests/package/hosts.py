@@ -16,9 +16,10 @@ import pytest
 from supvisors import __version__
 from tests.live.harness import wait_for
 from tests.live.netns import Net
-from tests.package.debian_root import ROOT, debian_root
+from tests.package.debian_root import OWN_RELEASE, RELEASE, ROOT, debian_root
 
 BOOT = Path(__file__).with_name("boot.sh")
+PACKAGE_DIRECTORY = ROOT / ("dist" if RELEASE == OWN_RELEASE else f"build/deb-{RELEASE}")
 COMMAND_TIMEOUT_S = 600
 #: A version with a tilde sorts before the release.
 DEBIAN_VERSION = re.sub(r"\.?(a|b|rc|dev)", r"~\1", __version__)
@@ -32,10 +33,10 @@ MARKS = [
 ]
 
 
-def built_package() -> Path:
-    """Return the Debian package that `make dist` has built."""
-    packages = list((ROOT / "dist").glob("supvisors-ng_*.deb"))
-    assert len(packages) == 1, "run 'make dist'"
+def built_package(directory: Path = PACKAGE_DIRECTORY) -> Path:
+    """Return the Debian package in a directory, by default the one for the hosts' release."""
+    packages = list(directory.glob("supvisors-ng_*.deb"))
+    assert len(packages) == 1, "run 'make test-package'"
     return packages[0]
 
 
@@ -178,7 +179,7 @@ class Host:
         self.run(f"mkdir -p $(dirname {path}); cat > {path}", user=user, stdin=data)
 
     def _download_settings(self) -> dict[str, str]:
-        """Copy what pip needs on this machine's network, and return the variables for it."""
+        """Copy what pip and uv need on this machine's network, and return their variables."""
         certificates = os.environ.get("PIP_CERT") or ssl.get_default_verify_paths().cafile or ""
         for source, target in (
             ("/etc/resolv.conf", "/etc/resolv.conf"),
@@ -188,7 +189,8 @@ class Host:
         ):
             if os.path.isfile(source):
                 self.write(target, Path(source).read_bytes())
-        names = [n for n in os.environ if n.startswith("PIP_") or n.lower().endswith("_proxy")]
+        prefixes = ("PIP_", "UV_DEFAULT_INDEX", "SSL_CERT_FILE")
+        names = [n for n in os.environ if n.startswith(prefixes) or n.lower().endswith("_proxy")]
         if names:
             self.write("/etc/sudoers.d/pip", f'Defaults env_keep += "{" ".join(names)}"\n')
         return {name: os.environ[name] for name in names}

@@ -56,10 +56,11 @@ def build(repository: Path, checkout: Path, *, umask: int, time_zone: str) -> Pa
 
 
 def test_release_has_all_files_and_their_checksums() -> None:
-    assert built_package().name.startswith(f"supvisors-ng_{DEBIAN_VERSION}_")
+    package = built_package(ROOT / "dist")
+    assert package.name.startswith(f"supvisors-ng_{DEBIAN_VERSION}_")
     jars = ("", "-plain", "-sources", "-javadoc")
     assert checksums(ROOT / "dist").keys() == {
-        built_package().name,
+        package.name,
         f"supvisors_ng-{__version__}-py3-none-any.whl",
         f"supvisors_ng-{__version__}.tar.gz",
         *(f"supvisors-client-{__version__}{classifier}.jar" for classifier in jars),
