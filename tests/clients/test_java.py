@@ -83,17 +83,22 @@ def blocks(language: str = "java") -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", PAGE.read_text("utf-8"), re.M | re.S)
 
 
-def compiled(block: str, port: int, directory: Path, class_path: str) -> str:
-    """Compile a block of the page as a user would paste it; return the class path to run it."""
+def main_class(block: str, port: int) -> str:
+    """Return the source of the class `Block`, whose main method runs a block of the page."""
     imports = [line for line in block.splitlines() if line.startswith("import ")]
     body = "\n".join(line for line in block.splitlines() if line not in imports)
-    (directory / "Block.java").write_text(
+    return (
         "\n".join(imports)
         + "\npublic class Block {\n"
         + "public static void main(String[] arguments) throws Exception {\n"
         + body.replace("65002", str(port))
         + "\n}\n}\n"
     )
+
+
+def compiled(block: str, port: int, directory: Path, class_path: str) -> str:
+    """Compile a block of the page as a user would paste it; return the class path to run it."""
+    (directory / "Block.java").write_text(main_class(block, port))
     done = subprocess.run(
         ["javac", "-Xlint:-options", "-cp", class_path, "-d", str(directory), "Block.java"],
         cwd=directory,

@@ -35,12 +35,19 @@ COMMANDS = ("supvisors", "supervisorctl")
 LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml"}
 
 
+def _text(page: Path) -> str:
+    """Return a page without the section that test_client_installation.py runs."""
+    if page.name not in ("python-client.md", "java-client.md"):
+        return page.read_text()
+    return re.sub(r"^## Install\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)
+
+
 def blocks(language: str) -> list[tuple[str, str]]:
     """Return page name and text of every block in a language."""
     return [
         (page.name, match.group(2))
         for page in PAGES
-        for match in BLOCK.finditer(page.read_text())
+        for match in BLOCK.finditer(_text(page))
         if match.group(1) == language
     ]
 
