@@ -61,7 +61,7 @@ jobs:
   package:
     name: test-package
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     container:
       image: python:3.11-bookworm
       options: --privileged --init
@@ -69,6 +69,7 @@ jobs:
       - uses: actions/checkout@v5
       # `make dist` reads the date of the last commit, and the checkout belongs to another user.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
       - run: make test-package
 
   part:

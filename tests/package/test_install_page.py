@@ -17,12 +17,14 @@ pytestmark = MARKS
 PAGE = sections((ROOT / "docs" / "install.md").read_text())
 DEBIAN = "Install the Debian package"
 EXISTING = "Install into the environment of your supervisord"
-NEW = "Install into a new virtual environment"
 NATS = "Run a NATS server with systemd"
 UPGRADE = "Upgrade"
 REMOVE_DEBIAN = "Remove the Debian package"
-REMOVE_PIP = "Remove a pip installation"
-PROGRAM = "\n[program:worker]\ncommand = sleep infinity\n"
+#: test_uv.py runs these sections.
+UV = "Install with uv"
+UV_TAKE_OVER = "Take over from an existing Supervisor"
+UV_NEW = "Set up a host without Supervisor"
+REMOVE_UV = "Remove a uv installation"
 
 
 @pytest.fixture
@@ -39,7 +41,8 @@ def follow(host: Host, title: str) -> None:
 
 def test_every_section_with_commands_has_a_test() -> None:
     titles = {title for title, text in PAGE.items() if steps(text)}
-    assert titles == {DEBIAN, EXISTING, NEW, NATS, UPGRADE, REMOVE_DEBIAN, REMOVE_PIP}
+    with_uv = {UV, UV_TAKE_OVER, UV_NEW, REMOVE_UV}
+    assert titles == {DEBIAN, EXISTING, NATS, UPGRADE, REMOVE_DEBIAN, *with_uv}
 
 
 def test_a_normal_user_builds_installs_and_removes_the_package(host: Host) -> None:
@@ -61,29 +64,6 @@ def test_pip_adds_supvisors_to_a_running_supervisord(host: Host) -> None:
     follow(host, EXISTING)
     host.wait_for("/opt/supervisor/bin/supvisors status --check")
     assert host.run("/opt/supervisor/bin/supervisorctl pid") == pid
-
-
-def test_systemd_unit_runs_a_new_virtualenv_and_keeps_programs_after_a_supervisord_crash(
-    host: Host,
-) -> None:
-    host.run("apt install -y python3-venv")
-    follow(host, NEW)
-    assert host.run("systemd-analyze verify /etc/systemd/system/supervisord.service") == ""
-    host.wait_for("supvisors status --check")
-    host.run("cat >> /etc/supervisor/supervisord.conf", stdin=PROGRAM.encode())
-    host.run("systemctl reload supervisord")
-    host.wait_for("supervisorctl status worker | grep RUNNING")
-    worker = host.run("supervisorctl pid worker")
-
-    host.run("kill -KILL $(supervisorctl pid)")
-    host.wait_for("supervisorctl status worker | grep RUNNING && supvisors status --check")
-    assert host.run("pgrep -xf 'sleep infinity'") == worker
-
-    follow(host, REMOVE_PIP)
-    host.run("systemctl restart supervisord")
-    host.wait_for("supervisorctl status worker | grep RUNNING")
-    host.run("systemctl stop supervisord")
-    assert host.attempt("pgrep -xf 'sleep infinity'") == (1, "")
 
 
 def test_systemd_unit_runs_and_reloads_a_nats_server(host: Host) -> None:

@@ -37,6 +37,7 @@ EXTENDED_FILES = frozenset(
         "chaos/test_recorder.py",
         "contract/test_extremes.py",
         "contract/test_nats_engine.py",
+        "docs/test_client_installation.py",
         "docs/test_many_hosts.py",
         "live/orchestration/test_power_cuts.py",
         "live/orchestration/test_reboots.py",
@@ -215,6 +216,7 @@ REQUIREMENTS = {
     ),
     "mmdebstrap": Requirement("netns", _programs("mmdebstrap"), _apt("mmdebstrap")),
     "debian-12": Requirement("netns", _is_debian_12, "run the tests on Debian 12 with Python 3.11"),
+    "micromamba": Requirement("netns", _programs("micromamba"), "add micromamba to the PATH"),
     "user-namespaces": Requirement(
         "netns",
         lambda: _succeeds("unshare", "--user", "--map-root-user", "--net", "ip", "addr"),

@@ -289,7 +289,7 @@ def _require_plugin(interpreter: Interpreter, probe: _Probe) -> None:
     if probe.python and _parse_version(probe.python) < (3, 11):
         raise _UnsuitableError(
             f"{subject}, which is Python {probe.python}, but Supvisors requires 3.11 or later",
-            "Install Supervisor and Supvisors for a newer Python, and use that supervisord",
+            "Switch to a supervisord on a newer Python: see 'Install with uv' in docs/install.md",
         )
     _require_supervisor(interpreter, probe)
     hint = _install_hint(interpreter, probe)
