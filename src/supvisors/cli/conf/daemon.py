@@ -16,6 +16,8 @@ from supvisors.client import conf_file
 
 #: The options that distinguish the supervisords that share one file.
 _INSTANCE_OPTIONS: Final = ("identifier", "pidfile", "file", "port", "serverurl", "files")
+#: The options that select the code, the files and the user that a command works with.
+_TARGET_OPTIONS: Final = re.compile(r"files|supervisor\.\w+_factory|user|state_dir|rules_files?")
 #: A login sets these variables, so their values in the shell do not select a supervisord.
 _LOGIN_VARIABLES: Final = {"HOME", "USER", "LOGNAME", "PWD", "TMPDIR", "XDG_RUNTIME_DIR"}
 
@@ -60,14 +62,26 @@ def _enter(directory: str) -> None:
 def _trusted_users(file: str) -> set[int]:
     """Return root, this user, the file's owner, and the user that the file or its unit names.
 
-    Any other user could start a process that names the file, to choose which paths we write to.
+    Any user can start a process that names the file. The named user cannot edit the file, and is
+    therefore left out if such a process could choose what we import, write or change the owner of.
     """
-    users = {0, os.geteuid(), unit_user(file)}
+    users = {0, os.geteuid()}
     with suppress(OSError, ValueError):
         users.add(os.stat(file).st_uid)
-        if parser := conf_file.parse_without_validation(file):
+        if (parser := conf_file.parse_without_validation(file)) and _has_fixed_targets(parser):
+            users.add(unit_user(file))
             users.add(name_to_uid(parser.get("supervisord", "user", fallback="0")))
     return users
+
+
+def _has_fixed_targets(parser: Any) -> bool:
+    """Return whether `_TARGET_OPTIONS` are independent of the environment and the directory."""
+    items = (item for name in parser if "program:" not in name for item in parser.items(name))
+    return not any(
+        "%(ENV_" in value or ("rules" in option and not all(map(os.path.isabs, value.split())))
+        for option, value in items
+        if _TARGET_OPTIONS.fullmatch(option)
+    )
 
 
 def _variables(parser: Any, options: Container[str] | None = None) -> set[str]:
