@@ -32,9 +32,9 @@ _NAMES = {number: name for name, number in LEVELS.items()}
 
 #: The permissions of a new log file.
 _MODE: Final = 0o640
-#: The errors caused by a full or faulty disk. Any other failure to open the log is a configuration
-#: error.
-_DISK_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO})
+#: The errors caused by a full or faulty disk, or by a change of the agent's user. Any other failure
+#: to open the log is a configuration error.
+_RETRIED_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO, errno.EACCES)
 
 Facts = Iterable[tuple[str, object]]
 
@@ -56,7 +56,7 @@ class Log:
 
         Raises:
             OSError: the file cannot be opened for writing. A full, read-only or failing disk is not
-                an error here; see `warnings`.
+                an error here, nor is a missing permission; see `warnings`.
         """
         self._file = _RotatingFileHandler(path, max_bytes, backups)
         self._logger.addHandler(_formatted(self._file))
@@ -153,7 +153,7 @@ class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
         try:
             self.stream = self._open()
         except OSError as error:
-            if error.errno not in _DISK_ERRORS:
+            if error.errno not in _RETRIED_ERRORS:
                 raise
             self.error = error
 
