@@ -84,7 +84,9 @@ def _command_problems(
     inherited = config.options.environ_expansions.get("ENV_PATH", os.defpath)
     path = (config.environment or {}).get("PATH", inherited)
     places = [""] if "/" in argv[0] else path.split(os.pathsep)
-    if not any(shutil.which(os.path.join(config.directory or ".", p, argv[0])) for p in places):
+    start = reading.daemon.directory if reading.daemon else "."
+    directory = os.path.join(start, config.directory or "")
+    if not any(shutil.which(os.path.join(directory, p, argv[0])) for p in places):
         yield (
             "cannot run, because its command is missing or not executable",
             "Install it, or give its absolute path",

@@ -110,7 +110,9 @@ def running_with(file: str, users: Container[int]) -> list[Interpreter]:
     found = {}
     for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
         with suppress(OSError, UnknownInterpreterError):
-            if _supervisord_arguments(pid) is None or not uses_file(pid, file):
+            if _supervisord_arguments(pid) is None:
+                continue
+            if not (uses_file(pid, file) or _has_moved_from(pid, file)):
                 continue
             started = start_time(pid)
             if _ids(pid)[0] in users and os.path.samefile(f"/proc/{pid}/root", "/"):
@@ -147,6 +149,13 @@ def missing_conf_path(pid: int) -> str:
     except OSError as error:
         return given if isinstance(error, FileNotFoundError) and not os.path.isabs(given) else ""
     return ""
+
+
+def _has_moved_from(pid: int, file: str) -> bool:
+    """Return whether a relative `-c` path named `file` before supervisord changed its directory."""
+    given = missing_conf_path(pid)
+    starts = (each[4:] for each in _read_proc_fields(pid, "environ") if each.startswith("PWD="))
+    return bool(given) and any(os.path.samefile(Path(start, given), file) for start in starts)
 
 
 def user_of(pid: int) -> Owner | None:
@@ -186,6 +195,8 @@ def _candidate_pids(reading: ParsedConf) -> Iterator[int]:
             connection.connect(path)
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
             yield struct.unpack("3i", credentials)[0]
+    if reading.daemon is not None:
+        yield reading.daemon.pid
     # The pid file may have been edited, and a daemon's socket names the parent that has exited.
     # Any user can name this file in a command line, so only those who control it are considered.
     for pid in sorted(int(name) for name in os.listdir("/proc") if name.isdigit()):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from supvisors.cli.errors import print_error
@@ -79,8 +80,7 @@ def find_server(conf: str | None) -> Server:
     file = conf_file.find(conf)
     if parser := conf_file.parse(file):
         with suppress(CommandError):
-            found = server_of(file, parser)
-            if found.url.startswith("http") or os.path.exists(found.url.removeprefix("unix://")):
+            if _may_exist(found := server_of(file, parser)):
                 return found
     # The file may need supervisord's variables or directory. These modules are slow to import.
     from supvisors.cli.conf import supervisor_conf, supervisor_errors
@@ -88,4 +88,13 @@ def find_server(conf: str | None) -> Server:
     reading = supervisor_conf.read(file)
     if reading.parser is None:
         raise CommandError(str(supervisor_errors.as_problems(reading.errors[0], reading)[0]))
+    if reading.daemon is not None and not _may_exist(reading.client()):
+        # Until its first reload, a relative socket is where supervisord was started.
+        start = replace(reading.daemon, directory=reading.daemon.environment.get("PWD", ""))
+        if _may_exist(found := replace(reading, daemon=start).client()):
+            return found
     return reading.client()
+
+
+def _may_exist(server: Server) -> bool:
+    return server.url.startswith("http") or os.path.exists(server.url.removeprefix("unix://"))
