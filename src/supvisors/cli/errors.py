@@ -26,14 +26,19 @@ def conceal_in_messages(variables: Mapping[str, str]) -> None:
         is_public = value.lower() in ("true", "false") or os.path.isdir(value)
         if len(value.strip()) >= _SECRET_LENGTH_MIN and not is_public:
             # A message may quote a value, collapse its spaces, or show one of its elements.
-            forms = (value, repr(value)[1:-1], " ".join(value.split()), *re.split(r"[\s,:]", value))
+            # An element that could be a word or a path of our own text is hidden only in quotes.
+            parts = re.findall(r"[^\s,:]{4,}", value)
+            forms = [repr(part) if re.fullmatch("[a-z/-]+", part) else part for part in parts]
+            forms += [value, repr(value)[1:-1], " ".join(value.split())]
             _secrets.update({form: name for form in forms if len(form) >= _SECRET_LENGTH_MIN})
 
 
 def concealed(text: str) -> str:
     """Return a message with `%(ENV_NAME)s` in place of each hidden value."""
     values = sorted(_secrets, key=len, reverse=True)
-    pattern = re.compile("|".join(f"({re.escape(value)})" for value in values), re.IGNORECASE)
+    # A value of only letters may also be a part of an ordinary word.
+    forms = (rf"\b({value})\b" if value.isalpha() else f"({re.escape(value)})" for value in values)
+    pattern = re.compile("|".join(forms), re.IGNORECASE)
     names = ["", *(f"%(ENV_{_secrets[value]})s" for value in values)]
     return pattern.sub(lambda match: names[match.lastindex or 0], text)
 

@@ -35,7 +35,8 @@ def find_daemon(file: str) -> Interpreter | None:
         differing = {name for name in environment if environment[name] != os.environ.get(name)}
         selecting = _variables(parser, _INSTANCE_OPTIONS) & os.environ.keys() - _LOGIN_VARIABLES
         if differing.isdisjoint(selecting):
-            conceal_in_messages({n: environment[n] for n in differing & _variables(parser)})
+            used = {name: environment[name] for name in differing & _variables(parser)}
+            conceal_in_messages({n: v for n, v in used.items() if v not in os.path.abspath(file)})
             found.append(daemon)
     return found[0] if len(found) == 1 else None
 
