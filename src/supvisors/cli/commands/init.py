@@ -16,11 +16,10 @@ from supvisors.cli.commands.setup_options import (
     ExampleOption,
     NameOption,
     ReloadOption,
-    Web,
     WebOption,
     parse_host_port,
 )
-from supvisors.cli.conf.conf_option import ConfOption
+from supvisors.cli.conf.conf_option import ConfOption, Web
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import EXAMPLE_GROUP, HostSetup
 from supvisors.cli.conf.key_target import KeyTarget
@@ -106,33 +105,32 @@ def _set_up(
     has_work = bool(changes) or needs_key
     needs_reload = has_work or not activate.is_agent_running(setup.file)
     pid = setup.check_interpreter(reload=reload) if needs_reload else 0
+    if reload := reload and needs_reload:
+        activate.check_reload(setup.planned, pid)
     setup.check_ports(target.settings.event_port, target.settings.local, reload=reload)
     if has_work:
         _show_changes(changes, target, setup.private_files, needs_key=needs_key, in_full=dry_run)
     else:
         print(f"Supvisors is already set up in {setup.block_file}. No file needs to change.")
-    if reload and needs_reload:
+    if reload:
         print(f"Reload supervisord. {activate.RELOAD_WARNING}")
-    files = [change.file for change in changes]
     result: dict[str, object] = {
-        "files": files,
+        "files": [change.file for change in changes],
         "new_key": needs_key,
-        "reload": reload and needs_reload,
+        "reload": reload,
     }
     if dry_run:
         print("Nothing was changed, because of --dry-run.")
         return result
-    if not yes and (has_work or (reload and needs_reload)):
+    if not yes and (has_work or reload):
         _confirm()
     if has_work:
         _apply(setup, changes, target, needs_key=needs_key)
-    if reload and needs_reload:
+    if reload:
         activate.reload_and_wait(setup.planned, pid, lambda status: not status["plans"])
         print(f"Supvisors is running on {target.settings.local.name}.")
     step = activate.activation_step(setup.file, pid) if needs_reload and not reload else ""
-    if step and not example and activate.is_agent_running(setup.file):
-        step = f"{activate.UPDATE_OWN_PROGRAMS}. Your programs keep running."
-    activate.announce_web(setup.planned, setup.conf_option, wait=reload and needs_reload)
+    activate.announce_web(setup.planned, setup.conf_option, wait=reload)
     _print_next_steps(setup, target, step, example=example)
     return result
 
@@ -352,6 +350,8 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
             f"Before hosts on other machines can join, correct address_list in {setup.block_file}."
         )
     invite = f"supvisors cluster invite{setup.conf_option}"
+    if step and not example and activate.is_agent_running(setup.file):
+        step = f"{activate.UPDATE_OWN_PROGRAMS}. Your programs keep running."
     if step:
         print(f"Next, {step}")
     print(f"{'Then' if step else 'Next'}, add each further host. With only two, a network failure")

@@ -27,8 +27,8 @@ from supvisors.bus.zmq.invitation_port import (
     find_route,
     send_join_request,
 )
-from supvisors.cli.commands.setup_options import Web
 from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.conf_option import Web
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
 from supvisors.cli.conf.key_target import KeyTarget, key_target_of
@@ -83,6 +83,8 @@ def join_cluster(
     trial = {**local, "require_keys": "false"}
     setup.plan(JOIN, trial, rules=_rules_change(setup, target, b""), example=example, web=web)
     pid = setup.check_interpreter(reload=reload)
+    if reload:
+        activate.check_reload(setup.planned, pid)
     own, welcome = _register(setup, target, invitation, requested, reload=reload)
     try:
         options = {**_cluster_options(own, welcome), **local}

@@ -3,20 +3,13 @@
 from __future__ import annotations
 
 import re
-from enum import StrEnum
 from typing import Annotated, Final
 
 import typer
 
+from supvisors.cli.conf.conf_option import Web
+
 _HOST_PORT: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
-
-
-class Web(StrEnum):
-    """Where the web UI is served."""
-
-    LOOPBACK = "loopback"
-    NETWORK = "network"
-    OFF = "off"
 
 
 WebOption = Annotated[

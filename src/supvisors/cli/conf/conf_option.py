@@ -1,10 +1,20 @@
-"""The `-c` option, which selects the supervisord that a command works with."""
+"""The `-c` option, which selects a command's supervisord, and the values of `--web`."""
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import Annotated
 
 import typer
+
+
+class Web(StrEnum):
+    """Where the web UI is served."""
+
+    LOOPBACK = "loopback"
+    NETWORK = "network"
+    OFF = "off"
+
 
 ConfOption = Annotated[
     str | None,

@@ -21,8 +21,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from supvisors.cli.commands.setup_options import Web
 from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.conf_option import Web
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.interpreter import check_interpreter
 from supvisors.cli.conf.interpreter_search import (
@@ -42,7 +42,6 @@ from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.cli.conf.web_setup import certificate_files, web_options
 from supvisors.cli.demo import example_app
 from supvisors.cli.errors import print_notice
-from supvisors.cli.remote.activate import check_reload
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, ConfigProblem, Settings, locate_in_files
@@ -135,7 +134,7 @@ class HostSetup:
         Call `plan` first.
 
         Args:
-            reload: the user asked for a reload, so supervisord must be running and accessible.
+            reload: the user asked for a reload, so supervisord must be running.
 
         Returns:
             The pid of supervisord, or 0 if it is not running.
@@ -161,8 +160,6 @@ class HostSetup:
                 "changed",
                 "run this command without --reload, and start supervisord afterwards",
             )
-        if reload:
-            check_reload(self.planned, pid)
         return pid
 
     def check_ports(self, event_port: int, local: AddressEntry, *, reload: bool) -> None:

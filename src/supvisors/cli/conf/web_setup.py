@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from supvisors.cli.commands.setup_options import Web
+from supvisors.cli.conf.conf_option import Web
 from supvisors.cli.conf.ports import bind_error
 from supvisors.cli.errors import print_notice
 from supvisors.client.errors import CommandError
