@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import json
 import os
+import signal
 import socket
 import ssl
 import subprocess
@@ -157,6 +158,66 @@ def test_root_ignores_the_process_of_a_user_who_does_not_control_the_file() -> N
             assert supervisor_conf.read(str(conf)).identifier == "supervisor"
             os.chown(conf, NOBODY_ID, NOBODY_ID)
             assert supervisor_conf.read(str(conf)).identifier == "x"
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(
+    "text",
+    [
+        "[include]\nfiles = %(ENV_HOME)s/*.ini",
+        "[supvisors]\nstate_dir = %(ENV_HOME)s/state",
+        "[supvisors]\nuser = %(ENV_WHO)s",
+        "[supvisors]\nrules_file = rules.xml",
+        "[supvisors]\nrules_files = /a.xml ~/b.xml",
+        "[ctlplugin:a]\nsupervisor.ctl_factory = %(ENV_WHO)s:a",
+        "[rpcinterface:a]\nsupervisor.rpcinterface_factory = %(ENV_WHO)s:a",
+    ],
+)
+def test_supervisords_user_cannot_choose_what_root_imports_or_writes(text: str) -> None:
+    with common_directory() as directory:
+        base = f"{PLAIN}user = nobody\nidentifier = %(ENV_WHO)s\n"
+        conf = write(directory, f"{base}[supvisors]\nrules_file = %(here)s/rules.xml")
+        script = write(directory, "input()", "supervisord")
+        command = ["/usr/bin/python3", str(script), "-c", str(conf)]
+        forged = {"WHO": "x", "HOME": "/etc"}
+        with running(command, user=NOBODY_ID, group=NOBODY_ID, cwd="/etc", env=forged):
+            assert supervisor_conf.read(str(conf)).identifier == "x"
+            conf.write_text(base + text)
+            assert supervisor_conf.read(str(conf)).daemon is None
+
+
+def test_commands_find_a_daemon_that_has_left_its_start_directory(tmp_path: Path) -> None:
+    text = DAEMON.replace("nodaemon = true", "directory = /\nidentifier = %(ENV_WHO)s")
+    conf = write(tmp_path, text + SOCKET + CLIENT)
+    command = [sys.executable, "-m", "supervisor.supervisord", "-c", conf.name]
+    subprocess.run(command, cwd=tmp_path, env={"PWD": str(tmp_path), "WHO": "a"}, check=True)
+    pidfile = tmp_path / "supervisord.pid"
+    wait_for(lambda: pidfile.exists() and pidfile.read_text())
+    try:
+        check_one_line(init(conf), 1, "would exit on a reload", "absolute path")
+        check_one_line(run("status", "-c", conf), 1, "plugin is not loaded")
+    finally:
+        os.kill(int(pidfile.read_text()), signal.SIGTERM)
+        wait_for(lambda: not pidfile.exists())
+
+
+def test_check_looks_for_a_check_command_in_the_daemons_directory(host: LiveHost) -> None:
+    launch(host, SOCKET)
+    write(host.directory, "", "app/ping").chmod(0o755)
+    rule = '<program name="a"><liveness exec="ping"/></program>'
+    write(host.directory, f'<root><application name="a">{rule}</application></root>', "r.xml")
+    text = "[supvisors]\nrules_file = r.xml\n[supvisors_check:ping]\ncommand = ./ping\n"
+    host.conf.write_text(f"{DAEMON}{SOCKET}{RPC}{text}[program:a]\ncommand = a\ndirectory = app")
+    assert "command is missing" not in succeeded(run("check", "-c", host.conf))
+
+
+def test_ordinary_values_of_the_daemons_variables_do_not_garble_messages(host: LiveHost) -> None:
+    launch(host, SOCKET, A="supervisord", B="--log level --valid option", C="supv")
+    text = "[program:a]\ncommand = a %(ENV_A)s %(ENV_B)s %(ENV_C)s\n[supvisors]\nlog_level = 1\n"
+    host.conf.write_text(DAEMON + SOCKET + RPC + text)
+    output = run("check", "-c", host.conf).stdout
+    assert "unknown option" in output
+    assert "ENV_" not in output
 
 
 @pytest.mark.needs("root")

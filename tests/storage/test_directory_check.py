@@ -12,6 +12,7 @@ import zmq
 
 from supvisors.agent.startup import StartupError, keys_in, open_log, prepare_state_dir
 from supvisors.agent.tap_frames import HelloFrame
+from supvisors.cli.conf.owner import Owner, acting_as
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.keys import KeyStore
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
@@ -253,3 +254,15 @@ def test_logfile_in_a_world_writable_directory_is_rejected(tmp_path: Path) -> No
     open_log(logged, hello(), log)
     log.close()
     assert path.exists()
+
+
+@pytest.mark.needs("root")
+def test_a_logfile_of_the_previous_user_does_not_prevent_the_start(tmp_path: Path) -> None:
+    (path := tmp_path / "agent.log").touch(0o640)
+    log = Log()
+    with acting_as(Owner(65534, 65534, ())):
+        open_log(replace(settings(NEAR, None), logfile=str(path)), hello(), log)
+    assert "Permission denied" in log.warnings()[0]
+    log.retry()
+    assert not log.warnings()
+    log.close()
