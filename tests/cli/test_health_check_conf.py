@@ -23,6 +23,7 @@ SECTION = "[supvisors_check:ping]\n"
         (EXEC, f"{SECTION}command = echo 'a", "invalid quoting", ""),
         (EXEC, f"{SECTION}command = echo %(nothing)s", "%(nothing)s is not defined", ""),
         (EXEC, f"{SECTION}command = %(here)s/ping", "", "its command is missing"),
+        (EXEC, f"{SECTION}command = true && false", "", "without a shell"),
         (EXEC, f"directory = /usr\n{SECTION}command = bin/env", "", ""),
         (EXEC, f"environment = PATH=/\n{SECTION}command = true", "", "its command is missing"),
         (EXEC, f"command = gosu www-data server\n{SECTION}command = true", "", "more rights"),

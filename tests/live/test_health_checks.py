@@ -270,6 +270,7 @@ def test_reread_supplies_a_missing_command_and_the_late_process_becomes_ready(sh
     shop.start("reread")
     shop.wait("reread", "LATE", "within 1 s")
     wait_for(lambda: "[supvisors_check:added] is missing" in shop.warnings(), every_s=0.1)
+    wait_for(lambda: "'supervisorctl tail supvisors' on alpha" in shop.warnings(), every_s=0.1)
     with shop.host.conf.open("a") as conf:
         conf.write("[supvisors_check:added]\ncommand = true\n")
     assert shop.host.rpc().supervisor.reloadConfig() == [[[], [], []]]

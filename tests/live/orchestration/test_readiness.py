@@ -270,6 +270,8 @@ def test_autorestart_waits_for_requires_while_there_is_a_master(scenario: Scenar
 
     assert run(scenario, "start store").returncode == 0
     assert list(map(scenario.wait_running, names)) == ["gamma", "gamma"]
+    facts = scenario.supvisors("gamma").get_process_facts("shop:web")
+    assert max(each["restarts"] for each in facts) == 1
     assert run(scenario, "stop store").returncode == 0
     for name in names:
         scenario.crash(name)

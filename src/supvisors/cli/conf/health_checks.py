@@ -91,6 +91,8 @@ def _command_problems(
             "cannot run, because its command is missing or not executable",
             "Install it, or give its absolute path",
         )
+    if {"&&", "||", "|", ">"}.intersection(argv):
+        yield "runs without a shell, so its operators are plain arguments", "Use sh -c 'COMMAND'"
     agent = reading.configs.get("supvisors:supvisors")
     agent_uid = agent.uid if agent is not None else None
     if agent_uid and config.uid not in (None, 0, agent_uid):

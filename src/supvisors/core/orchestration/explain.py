@@ -439,7 +439,9 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
     if not text and (run := _unready_run(outcome)) and run.health is HealthState.UNHEALTHY:
         text = _UNHEALTHY
     if status.reason is Reason.NO_HOST_FITS and status.subject and status.cause.request:
-        text = _RECOVER if status.cause.kind is CauseKind.AUTORESTART else _NOT_LOCAL
+        text = _NOT_LOCAL
+    if status.reason is Reason.NO_HOST_FITS and status.cause.kind is CauseKind.AUTORESTART:
+        text = _RECOVER if status.subject else text
     if text == _RECOVER and status.subject not in cluster.hosts:
         text = _START  # the host was removed from the cluster
     if text == _RECOVER and not set(slot.candidates) - {status.subject}:

@@ -38,6 +38,7 @@ from supvisors.model import (
     AddressState,
     ApplicationState,
     ApplicationStatus,
+    CheckKind,
     HealthLevel,
     HealthState,
     ProcessInfo,
@@ -602,6 +603,11 @@ def _failed_checks(
         state = f"{process.infos[address].state.name} ({health.state.name.lower()})"
         reason = f": {health.reason}" if health.reason else ""
         fix = f"run 'supvisors tail {name} --stderr --address {address.name}' to see its errors"
+        check = (
+            process.rule.readiness if health.state is HealthState.LATE else process.rule.liveness
+        )
+        if check is not None and check.kind is CheckKind.EXEC:
+            fix += f", or 'supervisorctl tail supvisors' on {address.name} for the check's output"
         if health.state is HealthState.LATE:
             fix += ", or raise 'within' in its readiness check if it needs more time"
         warning = f"{name} is {state} on {address.name}{reason}. Hint: {fix}"

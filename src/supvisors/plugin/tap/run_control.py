@@ -284,6 +284,8 @@ class RunControl:
 
     def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
         self.detect_shutdown()
+        is_due = self.tracker.awaits_restart(hooks.namespec)
+        hooks.causes.is_deferred_restart = is_due and command is not None
         if command is not None:
             return self.tracker.start_by_command(hooks.namespec, command)
         return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
