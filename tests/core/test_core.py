@@ -230,7 +230,8 @@ def test_event_of_an_unknown_process_adds_the_process_with_a_warning() -> None:
             "state change of a process that was not in its host's process list; process added",
             (("address", "alpha"), ("process", "shop:db")),
             "warn",
-        )
+        ),
+        LogEntry("process failed", (("process", "shop:db"), ("state", "FATAL")), "warn"),
     ]
     assert bodies(outputs)[1:] == [
         ProcessStatus("shop", "db", S.FATAL),

@@ -32,7 +32,7 @@ COPIES = 3
 
 def _examples() -> Iterator[tuple[str, str]]:
     for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))):
-        blocks = re.findall(r"^```xml\n(.*?)^```$", page.read_text(), re.M | re.S)
+        blocks = re.findall(r"^```xml\n(?!<dependency>)(.*?)^```$", page.read_text(), re.M | re.S)
         yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
     yield "demo", shop.RULES.format(database="beta, gamma, alpha", printer="alpha")
@@ -102,7 +102,7 @@ def _group_name(application: Any) -> str:
 
 def _without_network_checks(text: str) -> str:
     """Remove the checks that the harmless programs cannot pass. They can only write to a log."""
-    return re.sub(r"<(?:liveness |readiness (?!log=))[^>]*/>", "", text)
+    return re.sub(r"(?s)<(liveness|readiness) (?!log=)[^>]*?(/>|>.*?</\1>)", "", text)
 
 
 class Example:

@@ -45,7 +45,7 @@ RULE = ProcessRule(
     restart_limit=0,
     self_fence=30,
     readiness=Check(CheckKind.NOTIFY, within_s=120),
-    liveness=Check(CheckKind.WATCHDOG, period_s=30),
+    liveness=Check(CheckKind.WATCHDOG, period_s=30, within_s=0),
     memory_limit_bytes=2 * 1024**3,
     requires=("store",),
 )
