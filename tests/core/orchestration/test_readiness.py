@@ -158,9 +158,17 @@ def test_dry_run_assumes_that_a_pending_check_passes() -> None:
     assert outcome.problems == ()
 
 
-def test_missing_replica_is_a_failure_if_the_other_replica_never_becomes_ready() -> None:
+@pytest.mark.parametrize("is_crashing", [True, False])
+def test_missing_replica_is_a_failure_if_the_other_replica_never_becomes_ready(
+    is_crashing: bool,
+) -> None:
     cluster = started(web=replace(DB, single=False, addresses=("beta", "gamma")))
     cluster.report_states("shop:web", "beta", S.EXITED, expected=False)
+    if is_crashing:  # so its host never finds it LATE
+        cluster.report_states("shop:web", "gamma", S.EXITED, expected=False, again=True)
+        cluster.report_states("shop:web", "gamma", S.STARTING, S.RUNNING)
+    else:
+        checked(cluster, "shop:web", "gamma", CheckOutcome.LATE)
     cluster.seconds(int(START_TIMEOUT_S + CHECK.within_s) + 5)
     (application,) = cluster.view("alpha").applications
     assert application.major_failure
