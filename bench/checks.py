@@ -186,7 +186,9 @@ def _report_limits(
     wait_until(seconds)
     percent = 100 * (sum(agent.cpu_times()[:2]) - before_s) / seconds
     assert not _times_ns(client, "STOPPING", "p0"), "a program below its limit was restarted"
-    print(f"{LIMIT_COUNT} servers with two workers each and a memory_limit of {limit}")
+    print(
+        f"{LIMIT_COUNT} servers with two workers each and a limit of {limit}: {percent:.2f} % CPU"
+    )
     score.check(LIMIT_CPU, percent)
 
 
