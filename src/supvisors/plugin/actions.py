@@ -216,10 +216,14 @@ class SupervisorActions:
         checked = execution_from_json(execution)
         self._tracker.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
 
-    def _restart_unhealthy(self, namespec: str, execution: Any) -> str | None:
+    def _restart_unhealthy(
+        self, namespec: str, execution: Any, has_worked: bool = True
+    ) -> str | None:
         """Restart an UNHEALTHY process, or return the time in seconds until that is allowed."""
         hooks = self._hooks(namespec)
-        delay_s = self._runs.restart_unhealthy(hooks, execution_from_json(execution))
+        delay_s = self._runs.restart_unhealthy(
+            hooks, execution_from_json(execution), has_worked=has_worked
+        )
         return None if delay_s is None else str(delay_s)
 
     def _restart(self) -> None:

@@ -499,10 +499,12 @@ class RunTracker:
         was_ready = run is not None and not run.awaits_readiness
         return was_ready and self.instruction(namespec).defers_autorestart and self._is_connected()
 
-    def _count_failure(self, namespec: str, at_s: float, error: str) -> bool:
+    def _count_failure(self, namespec: str, at_s: float, error: str, least: int = 0) -> bool:
         """Record that the process stopped working; return whether this host may restart it."""
         instruction = self.instruction(namespec)
-        failures = self._earlier_failures(namespec, at_s) + 1 if instruction.counts_failures else 0
+        failures = 0
+        if instruction.counts_failures:
+            failures = max(least, self._earlier_failures(namespec, at_s) + 1)
         self._update(namespec, failures=failures, error=error[:ERROR_LENGTH_MAX])
         is_exhausted = failures >= HOST_FAILURES_MAX and self._silent_since_s is None
         return not ((is_exhausted or instruction.reports_crashes) and self._is_connected())
@@ -583,12 +585,18 @@ class RunTracker:
             due_s = recent_s[0] + HEALTH_RESTART_WINDOW_S
         return max(0.0, due_s - self._monotonic_s())
 
-    def restart_unhealthy(self, namespec: str, execution: ExecutionId) -> bool:
+    def restart_unhealthy(
+        self, namespec: str, execution: ExecutionId, *, has_worked: bool = True
+    ) -> bool:
         """Begin to restart an UNHEALTHY process if that is due; return whether to stop it.
 
         If `is_health_restarting` is still True when the process has stopped, the caller must call
         `reaped` and `respawn`, and spawn it again. If the master must decide what follows, the run
         ends instead.
+
+        Args:
+            has_worked: False if the process has passed no check in its whole start allowance. If
+                it was a restart, a service leaves the host instead of waiting that long again.
         """
         run = self.run(namespec)
         if run is None or self.health_restart_delay_s(namespec, execution) != 0:
@@ -597,7 +605,8 @@ class RunTracker:
         self._health_restarts_s[namespec] = [*recent_s, self._monotonic_s()]
         self._update(namespec, health_restarts=run.health_restarts + 1)
         since_s = self._health_since_s.get(namespec, 0.0)
-        if self._count_failure(namespec, since_s, run.health_reason):
+        least = HOST_FAILURES_MAX if run.failures and not has_worked else 0
+        if self._count_failure(namespec, since_s, run.health_reason, least):
             self._health_restarting.add(namespec)
         else:
             self._end(namespec, Phase.CRASHED, was_unhealthy=True)

@@ -399,7 +399,10 @@ class Monitor:
                 resumed_s=self._resumed_s(),
                 has_unmet_requires=self._host.has_unmet_requires(self._namespec),
             ):
-                done = await self._request("restart_unhealthy", execution=self.run.execution_id)
+                has_worked = self._has_been_live or self.run.has_passed or not self.rule.liveness
+                done = await self._request(
+                    "restart_unhealthy", execution=self.run.execution_id, has_worked=has_worked
+                )
                 delay_s = float(done.result or RETRY_S)
             await asyncio.sleep(delay_s)
 

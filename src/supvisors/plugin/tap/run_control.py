@@ -386,7 +386,9 @@ class RunControl:
                 "for example by raising minfds, and restart the process",
             )
 
-    def restart_unhealthy(self, hooks: ProcessHooks, execution: ExecutionId) -> float | None:
+    def restart_unhealthy(
+        self, hooks: ProcessHooks, execution: ExecutionId, *, has_worked: bool
+    ) -> float | None:
         """Stop an UNHEALTHY process if its restart is due. `poll` spawns it again.
 
         Returns:
@@ -396,7 +398,7 @@ class RunControl:
         run = self.tracker.run(hooks.namespec)
         if run is None or not hooks.process.config.command:  # adopted, and no longer configured
             return None
-        if not self.tracker.restart_unhealthy(hooks.namespec, execution):
+        if not self.tracker.restart_unhealthy(hooks.namespec, execution, has_worked=has_worked):
             return self.tracker.health_restart_delay_s(hooks.namespec, execution)
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
         self._unhealthy[hooks] = ProcessGroup(hooks.process.pid)
