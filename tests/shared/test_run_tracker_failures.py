@@ -45,6 +45,18 @@ def test_third_crash_of_a_service_is_left_to_the_master() -> None:
     assert (host.run.phase, host.run.failures, host.run.error) == (Phase.CRASHED, 3, "exit code 3")
 
 
+@pytest.mark.parametrize("allowance_s", [60, 2 * STABLE_S])
+def test_service_leaves_its_host_if_a_restarted_process_never_works(allowance_s: float) -> None:
+    host = Host(SERVICE)
+    restart_when_due(host)
+    host.now_s += allowance_s
+    delay_s = host.fail()
+    assert delay_s is not None
+    host.now_s += delay_s
+    assert host.runs.restart_unhealthy(DB, host.run.execution_id, has_worked=False)
+    assert (host.run.phase, host.run.failures) == (Phase.CRASHED, HOST_FAILURES_MAX)
+
+
 def test_other_programs_are_restarted_without_a_limit() -> None:
     host = Host(CHECKED)
     assert all(crash(host) for _ in range(10))
