@@ -17,7 +17,7 @@ from bench.hosts import (
     supvisors_host,
 )
 from bench.table import row
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import LiveHost, ReceivedEvents, listen, wait_for
 
 PROCESSES = 300

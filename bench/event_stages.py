@@ -27,7 +27,7 @@ from bench.hosts import cpu_ns, pss_mib, rpc, wait_until
 from bench.latency import CHILD, Callback
 from bench.table import percentiles_ms, row
 from supvisors.agent.input_trace import TRACE_VARIABLE
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.cluster import Cluster
 from tests.live.harness import LiveHost, listen, wait_for
 from tests.live.pollers import polling

@@ -12,7 +12,7 @@ from collections import deque
 from dataclasses import replace
 from typing import Any
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.core import large
 
 #: Earlier checkouts call the class `LargeSite`.

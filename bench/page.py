@@ -23,7 +23,7 @@ from playwright.sync_api import BrowserContext, CDPSession
 
 from bench.goals import Goal, Scorecard
 from bench.table import percentiles_ms, row
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.managed import managed
 from tests.page.browser import Tab, chromium, profile
 from tests.page.large import HOSTS, PROCESSES, change, fill, tick

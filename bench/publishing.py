@@ -21,9 +21,9 @@ import zmq
 from bench.goals import Goal, Scorecard
 from bench.table import row
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import KeyKind, Keys, KeyStore
-from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.publisher import HOST, ClientAuth, CurvePort, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log

@@ -18,7 +18,7 @@ import msgspec
 
 from supvisors.core.reconciler.model import Application, Cluster, Slot
 from supvisors.core.records import without_defaults
-from supvisors.runs import hide_url_secrets
+from supvisors.domain.runs import hide_url_secrets
 
 #: These get one line for each of their entries.
 _EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})

@@ -18,7 +18,7 @@ from supvisors.agent.checks.schedule import (
     aligned_delay_s,
     first_delay_s,
 )
-from supvisors.runs import CheckOutcome
+from supvisors.domain.runs import CheckOutcome
 from tests.live.harness import alive, wait_for
 from tests.ports import free_port
 

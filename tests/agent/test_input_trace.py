@@ -24,7 +24,7 @@ from supvisors.core.inputs import (
     Wake,
 )
 from supvisors.core.records import RulesRecord
-from supvisors.model import ExitFacts, ProcessInfo, ProcessState
+from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState
 
 BOOT = "0123456789abcdef"
 

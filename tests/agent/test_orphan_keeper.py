@@ -15,9 +15,9 @@ import pytest
 
 from supvisors.agent.orphan_keeper import OrphanKeeper
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
-from supvisors.model import ProcessInfo, Timing
-from supvisors.model import ProcessState as S
-from supvisors.runs import Instruction, Instructions, Phase, RunCommand
+from supvisors.domain.model import ProcessInfo, Timing
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand
 from supvisors.shared.pid_table import PidEntry, start_time
 from supvisors.system.log import Log
 

@@ -11,7 +11,7 @@ from supvisors.agent.handlers.rules_update import apply_rules
 from supvisors.agent.rules_source import RulesSource
 from supvisors.core.records import NO_STORED_RULES
 from supvisors.core.view import Intent, replica_name
-from supvisors.model import ExtraArgs
+from supvisors.domain.model import ExtraArgs
 from supvisors.rules import parse_rules
 from tests.agent.handlers.contexts import VIEW, context_for
 from tests.config.test_settings import parse

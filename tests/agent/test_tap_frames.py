@@ -38,7 +38,7 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.model import ExitFacts, ProcessInfo, ProcessState, Timing
+from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, Timing
 from supvisors.plugin.tap import ring as plugin
 
 BOOT = "0123456789abcdef"

@@ -25,8 +25,8 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.model import ProcessState
-from supvisors.runs import Instructions
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import Instructions
 from tests.agent.tapserver import (
     BOOT,
     Agent,

@@ -40,14 +40,12 @@ def _allow(
 
 
 def _core(internal: str) -> Allowed:
-    return _allow(
-        f"{internal} patterns runs", standard=PURE - {"contextlib", "ipaddress", "json", "re"}
-    )
+    return _allow(f"{internal} domain", standard=PURE - {"contextlib", "ipaddress", "json", "re"})
 
 
 #: The modules that all decision-making packages of the core may import.
 _CORE_BASE = (
-    "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
+    "core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
     "core.rejections core.records core.findings"
 )
 
@@ -55,35 +53,28 @@ _CORE_BASE = (
 #: longest name that matches a module applies to it. A row may only refer to earlier rows.
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
-    "runs": _allow(standard=PURE),
-    "model": _allow(
-        "runs", standard=frozenset("__future__ collections dataclasses enum typing".split())
-    ),
-    "patterns": _allow(standard=PURE | {"warnings"}),
-    "formula": _allow("patterns", standard=PURE),
-    "shared": _allow("patterns runs"),
-    "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
+    "domain": _allow(standard=PURE | {"warnings"}),
+    "shared": _allow("domain.patterns domain.runs"),
+    "config": _allow("domain shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _allow(
-        "model config formula patterns runs",
+        "domain config",
         "lxml",
         PURE | {"glob", "graphlib", "hashlib", "importlib", "os", "urllib"},
     ),
     "core.records": _core(""),
-    "core.messages": _core("model core.records"),
-    "core.reconciler": _core("model core.records"),
-    "core.rulebook": _core("model core.records"),
-    "core.inputs": _core("model core.records core.messages core.rulebook"),
-    "core.outputs": _core("model core.records core.messages core.inputs"),
+    "core.messages": _core("core.records"),
+    "core.reconciler": _core("core.records"),
+    "core.rulebook": _core("core.records"),
+    "core.inputs": _core("core.records core.messages core.rulebook"),
+    "core.outputs": _core("core.records core.messages core.inputs"),
     "core.clock": _core(""),
     "core.plausibility": _core("core.records core.messages core.clock"),
-    "core.rejections": _core("model"),
-    "core.findings": _core("model"),
+    "core.rejections": _core(""),
+    "core.findings": _core(""),
     "core.outbox": _core("core.outputs"),
-    "core.state": _core("formula model core.messages core.rulebook core.inputs core.clock"),
-    "core.view": _core("model core.findings core.messages core.reconciler core.state"),
-    "core.publication": _core(
-        "model core.messages core.rulebook core.outputs core.outbox core.state"
-    ),
+    "core.state": _core("core.messages core.rulebook core.inputs core.clock"),
+    "core.view": _core("core.findings core.messages core.reconciler core.state"),
+    "core.publication": _core("core.messages core.rulebook core.outputs core.outbox core.state"),
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
     "core.replication": _core(_CORE_BASE),
     "core.cluster": _core(f"{_CORE_BASE} core.replication core.rulebook"),
@@ -95,46 +86,46 @@ ALLOWED = {
         f"{_CORE_BASE} core.cluster core.orchestration core.reconciler core.rulebook"
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
-    "core": _core("model"),
-    "dump": _allow("core.reconciler core.records runs", "msgspec", PURE | {"tomllib"}),
-    "wire": _allow("utils model", "msgspec", PURE),
+    "core": _core(""),
+    "dump": _allow("core.reconciler core.records domain", "msgspec", PURE | {"tomllib"}),
+    "wire": _allow("utils domain", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config shared", "psutil"),
     "keys": _allow("shared system", "zmq"),
     "storage": _allow(
         "api config core.inputs core.messages core.outputs core.plausibility core.records keys "
-        "model runs shared system",
+        "domain shared system",
         "msgspec",
     ),
     "bus": _allow(
-        "core.inputs core.messages core.outputs core.plausibility core.records keys model runs "
+        "core.inputs core.messages core.outputs core.plausibility core.records keys domain "
         "storage.table_format system",
         "msgspec nats zmq",
     ),
-    "journal": _allow("bus core.messages core.outputs model system wire", "msgspec"),
+    "journal": _allow("bus core.messages core.outputs domain system wire", "msgspec"),
     "publisher": _allow(
-        "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
+        "bus.zmq.curve core.messages core.outputs journal keys domain system utils wire", "zmq"
     ),
     "agent.handlers": _allow(
-        "api core dump journal model patterns rules.checks rules.table runs wire", "msgspec"
+        "api core dump journal domain rules.checks rules.table wire", "msgspec"
     ),
-    "plugin": _allow("runs shared", "supervisor"),
+    "plugin": _allow("domain.runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(
-        "api bus config core journal keys model publisher rules runs shared storage system wire",
+        "api bus config core journal keys domain publisher rules shared storage system wire",
         "msgspec zmq",
     ),
-    "client": _allow("api model shared utils wire", "supervisor zmq"),
+    "client": _allow("api domain shared utils wire", "supervisor zmq"),
     "web": _allow(
-        "api client config model shared storage.tokens system wire",
+        "api client config domain shared storage.tokens system wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
-    "recording": _allow("core.outputs journal model publisher system wire", "msgspec"),
+    "recording": _allow("core.outputs journal domain publisher system wire", "msgspec"),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
         "client config "
-        "keys model plugin.config_hook plugin.rpc publisher recording rules shared storage system "
+        "keys domain plugin.config_hook plugin.rpc publisher recording rules shared storage system "
         "utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),

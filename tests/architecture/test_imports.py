@@ -64,7 +64,7 @@ def test_rows_only_refer_to_earlier_rows() -> None:
     ("module", "line"),
     [
         ("supvisors.utils", "import os"),
-        ("supvisors.model", "from supvisors.core import Core"),
+        ("supvisors.domain.model", "from supvisors.core import Core"),
         ("supvisors.core.state.process_table", "import time"),
         ("supvisors.core.state.process_table", "from time import monotonic"),
         ("supvisors.core.state.process_table", "import asyncio"),
@@ -85,7 +85,7 @@ def test_rows_only_refer_to_earlier_rows() -> None:
         ("supvisors.config", "import msgspec"),
         ("supvisors.plugin.tap.tap", "import msgspec"),
         ("supvisors.plugin.tap.tap", "import zmq"),
-        ("supvisors.plugin.tap.tap", "from supvisors.model import ProcessState"),
+        ("supvisors.plugin.tap.tap", "from supvisors.domain.model import ProcessState"),
         ("supvisors.bus.codec", "from supvisors.core.core import Core"),
         ("supvisors.agent.tap_link", "from supvisors.plugin import records"),
         ("supvisors.core.state.process_table", "from supvisors.core import cluster"),

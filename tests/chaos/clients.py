@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.chaos.checks import ClientLog, ProcessEvent
 from tests.clients.followers import Follower, FollowerLog
 from tests.live.netkeys import NAMES

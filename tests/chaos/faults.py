@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from supvisors.model import RunningFailureStrategy
+from supvisors.domain.model import RunningFailureStrategy
 from tests.chaos.workload import NOT_RESTARTED, SERVICES
 from tests.checker.failures import RESTARTING
 

@@ -60,9 +60,9 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.domain.model import ProcessState, SupvisorsState
+from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.keys import KeyStore
-from supvisors.model import ProcessState, SupvisorsState
-from supvisors.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.system.log import Log
 from tests.chaos.workload import APPLICATIONS, PROGRAMS, STOPPED_PROGRAM
 from tests.contract.anything import EXTREMES, Anything

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.model import RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.model import RunningFailureStrategy, StartingFailureStrategy
 from tests.chaos.commands import RpcAction, calm_commands, storm_commands
 from tests.chaos.workload import APPLICATIONS, PROGRAMS, configuration
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.model import RunningFailureStrategy
+from supvisors.domain.model import RunningFailureStrategy
 from tests.chaos.commands import PlannedCommand, RpcAction
 from tests.chaos.faults import Kind, LastingFault
 from tests.chaos.host import send

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
-from supvisors.model import ConciliationStrategy, RunningFailureStrategy
+from supvisors.domain.model import ConciliationStrategy, RunningFailureStrategy
 from supvisors.rules import parse_rules
 from tests.checker.history import Configuration, Deadlines, application_of
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 from tests.checker.causes import Causes, stops_application
 from tests.checker.convergence import is_held_up
 from tests.checker.failures import RESTARTING, conciliations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.check import check
 from tests.checker.history import (
     NEVER,

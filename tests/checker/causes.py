@@ -12,7 +12,11 @@ from enum import Enum, auto
 from itertools import pairwise
 from typing import Final
 
-from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    RunningFailureStrategy,
+    StartingFailureStrategy,
+)
 from tests.checker.desired import Write
 from tests.checker.failures import (
     HOST_ENDINGS,

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    RunningFailureStrategy,
+    StartingFailureStrategy,
+)
 from tests.checker.causes import ORDERED, Causes, Kind, stops_application
 from tests.checker.desired import Write
 from tests.checker.failures import (

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.model import ConciliationStrategy, RunningFailureStrategy
+from supvisors.domain.model import ConciliationStrategy, RunningFailureStrategy
 from tests.checker.history import NEVER, Action, Ending, FaultKind, Run
 from tests.checker.report import Exemption
 from tests.checker.slots import Cluster, Slot

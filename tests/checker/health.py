@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.model import ProcessRule
+from supvisors.domain.model import ProcessRule
 from tests.checker.causes import Causes, Kind
 from tests.checker.failures import may_restart
 from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run

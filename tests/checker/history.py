@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     ApplicationRule,
     ConciliationStrategy,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
-from supvisors.model import StartingFailureStrategy
+from supvisors.domain.model import StartingFailureStrategy
 from tests.checker.causes import ORDERED, Cause, Causes, Kind
 from tests.checker.failures import HOST_ENDINGS, must_restart
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run, application_of

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.model import RunningFailureStrategy, StartingStrategy
+from supvisors.domain.model import RunningFailureStrategy, StartingStrategy
 from tests.checker.causes import Causes, Kind
 from tests.checker.history import NEVER, Action, Command, Ending, Run
 from tests.checker.report import Exemption, Property, Report, Violation

@@ -7,7 +7,12 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from supvisors.model import Distribution, ProcessRule, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.model import (
+    Distribution,
+    ProcessRule,
+    RunningFailureStrategy,
+    StartingStrategy,
+)
 from tests.checker.desired import RULE, Switch, Write
 from tests.checker.history import (
     NEVER,

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.model import ConciliationStrategy
+from supvisors.domain.model import ConciliationStrategy
 from tests.checker.builder import Builder, rule
 from tests.checker.history import Action, Ending, FaultKind, Origin
 from tests.checker.report import Exemption

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.model import Check, CheckKind
+from supvisors.domain.model import Check, CheckKind
 from tests.checker.builder import Builder, rule
 from tests.checker.history import NEVER, Action, Ending, Interval
 

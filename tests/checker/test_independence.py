@@ -22,7 +22,9 @@ def foreign_imports(source: str) -> set[str]:
         elif isinstance(node, ast.ImportFrom):
             names.update(f"{node.module}.{alias.name}" for alias in node.names)
     own = {name for name in names if name.startswith(("supvisors", "tests"))}
-    return {name for name in own if not name.startswith(("supvisors.model.", "tests.checker."))}
+    return {
+        name for name in own if not name.startswith(("supvisors.domain.model.", "tests.checker."))
+    }
 
 
 @pytest.mark.parametrize("module", MODULES)
@@ -46,5 +48,5 @@ def test_checker_does_not_load_the_core_indirectly() -> None:
     imports = "; ".join(f"import tests.checker.{module}" for module in MODULES)
     code = f"import sys; {imports}; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], cwd=FOLDER.parents[1], text=True)
-    assert "supvisors.model" in loaded.split()
+    assert "supvisors.domain.model" in loaded.split()
     assert "supvisors.core" not in loaded.split()

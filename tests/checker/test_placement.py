@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.model import ApplicationRule, Distribution, StartingStrategy
+from supvisors.domain.model import ApplicationRule, Distribution, StartingStrategy
 from tests.checker.builder import Builder, rule
 from tests.checker.history import Action, Ending
 

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.model import ConciliationStrategy, StartingFailureStrategy
+from supvisors.domain.model import ConciliationStrategy, StartingFailureStrategy
 from tests.checker.builder import HOSTS, Builder, rule
 from tests.checker.check import check
 from tests.checker.history import NEVER, Action, Ending, FaultKind, Origin, Result, RulesChange

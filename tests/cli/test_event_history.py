@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.cli.harness import TIMEOUT_S, check_one_line, run, start
 from tests.client.agent_publisher import AgentPublisher
 from tests.client.conftest import make_agent

@@ -22,7 +22,11 @@ def imported(*arguments: str) -> set[str]:
 @pytest.mark.parametrize(
     ("arguments", "ours_max", "banned"),
     [
-        (["supvisors.cli", "--help"], 15, ["rich", "supervisor", "msgspec", "supvisors.model"]),
+        (
+            ["supvisors.cli", "--help"],
+            15,
+            ["rich", "supervisor", "msgspec", "supvisors.domain.model"],
+        ),
         (
             ["supvisors.cli", "status", "-c", "missing.conf"],
             25,
@@ -31,7 +35,7 @@ def imported(*arguments: str) -> set[str]:
                 "zmq",
                 "msgspec",
                 "rich.table",
-                "supvisors.model",
+                "supvisors.domain.model",
                 "supvisors.config",
                 "supvisors.plugin",
             ],

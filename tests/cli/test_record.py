@@ -20,7 +20,7 @@ import zmq
 from supvisors.cli.commands.record import record
 from supvisors.client import Event, Gap, Status, Vanished, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
-from supvisors.model import ApplicationState, ApplicationStatus, ProcessState, ProcessStatus
+from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessState, ProcessStatus
 from supvisors.recording.format import Recorder, RecordingEntry, read
 from tests.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, run, start, write
 from tests.client.agent_publisher import AgentPublisher

@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.recording.format import InvalidRecordingError, Recorder, RecordingEntry, read
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 from tests.client.harness import BODIES

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.cli.show.selection import select
 from supvisors.client.errors import CommandError
-from supvisors.model import namespec
+from supvisors.domain.model import namespec
 from tests.cli.test_status import STATUS, changed
 
 WEB = "station:radio is EXITED for 3 s: exit code 1, on alpha; 'supvisors start station:radio'"

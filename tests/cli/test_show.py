@@ -9,7 +9,7 @@ from rich.console import Console
 
 from supvisors.cli.show.console import BAD, GOOD
 from supvisors.cli.show.show import line, show
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,

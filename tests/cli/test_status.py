@@ -11,7 +11,7 @@ from rich.console import Console
 
 from supvisors.cli.commands.status import show_status
 from supvisors.cli.show.selection import select
-from supvisors.model import HealthState, HealthStatus
+from supvisors.domain.model import HealthState, HealthStatus
 from supvisors.wire import body_as_dict
 
 NOW_MS = 1_769_860_800_000

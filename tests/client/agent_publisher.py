@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from supvisors.core.outputs import EventGap, Publish
-from supvisors.journal import Journal, JournalLimits
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
@@ -19,6 +18,7 @@ from supvisors.model import (
     ProcessState,
     ProcessStatus,
 )
+from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log

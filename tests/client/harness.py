@@ -12,7 +12,7 @@ import zmq
 
 from supvisors import wire
 from supvisors.client.subscriber import SupvisorsEventInterface
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     AlarmState,

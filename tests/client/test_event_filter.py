@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.client.event_filter import EventFilter, as_set
-from supvisors.model import ProcessEvent
+from supvisors.domain.model import ProcessEvent
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 from tests.client.harness import BODIES
 

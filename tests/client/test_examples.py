@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from supvisors import wire
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.client.agent_publisher import AgentPublisher
 from tests.client.harness import BODIES, Publisher
 from tests.client.program import Program, running

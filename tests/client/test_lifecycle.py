@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import zmq
 
-from supvisors.model import ApplicationState, ApplicationStatus
+from supvisors.domain.model import ApplicationState, ApplicationStatus
 from tests.client.conftest import Listen
 from tests.client.harness import BODIES, TIMEOUT_S, Publisher, Recorder
 

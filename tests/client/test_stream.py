@@ -12,7 +12,7 @@ import zmq
 
 from supvisors.client import Curve, Event, Gap, Missed, Status, connect
 from supvisors.client.stream import as_posix_ms
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from supvisors.wire.sync.watermarks import Cursor
 from tests.client.agent_publisher import AgentPublisher
 from tests.client.harness import (

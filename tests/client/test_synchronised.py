@@ -15,7 +15,7 @@ import zmq
 
 from supvisors.client import eventsocket
 from supvisors.client.subscriber import SupvisorsEventInterface
-from supvisors.model import ApplicationStatus, ProcessState, ProcessStatus
+from supvisors.domain.model import ApplicationStatus, ProcessState, ProcessStatus
 from supvisors.wire.sync.cluster import Cluster
 from tests.client.agent_publisher import AgentPublisher
 from tests.client.harness import (

@@ -18,7 +18,7 @@ from typing import IO, Any, Final
 
 import zmq
 
-from supvisors.model import Body, ProcessEvent, ProcessState
+from supvisors.domain.model import Body, ProcessEvent, ProcessState
 from supvisors.wire import WireError, body_as_dict, decode, encode, header_of
 from tests.live.harness import wait_for
 from tests.wire.vectors import CASES

@@ -18,7 +18,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.clients.followers import Follower, FollowerLog, Followers
 from tests.clients.test_three_live import commands_of_all, pytestmark, wait_for_events
 from tests.live import eventlog

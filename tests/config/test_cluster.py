@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.config import ConfigError, digests
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.config.test_settings import LINES, parse
 
 NATS_OPTIONS = {"cluster": "nats://n1, NATS://[::1]:4333", "directors": "d1, d2, d3"}

@@ -46,7 +46,7 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Call, EventHistory, Heartbeat, HistoryQuery, HostSets
 from supvisors.core.messages import CallResult as Outcome
-from supvisors.model import ProcessState, SupvisorsState
+from supvisors.domain.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
 from tests.contract.raw_user import RawUser
 from tests.memory_bus import MemoryTransport, Message, Network, NetworkReceiver

@@ -50,7 +50,7 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.outputs import SendCall as Ask_
 from supvisors.core.records import DesiredState
-from supvisors.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
+from supvisors.domain.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
 from tests.contract.anything import Anything

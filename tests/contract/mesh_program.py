@@ -26,7 +26,7 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.messages import Heartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from supvisors.system.log import Log
 
 HEARTBEAT_S = 0.05

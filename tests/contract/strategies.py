@@ -58,7 +58,7 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.records import Cause, CauseKind, DesiredState, Machine, RulesRecord
-from supvisors.model import (
+from supvisors.domain.model import (
     PID_STATES,
     ExitFacts,
     ProcessEvent,
@@ -67,7 +67,7 @@ from supvisors.model import (
     SupvisorsState,
     Timing,
 )
-from supvisors.runs import (
+from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     SELF_FENCE_MAX_S,
     Origin,

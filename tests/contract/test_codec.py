@@ -43,7 +43,7 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.records import RulesRecord
-from supvisors.model import ExitFacts, ProcessInfo, ProcessState, SupvisorsState
+from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, SupvisorsState
 from tests.contract.strategies import envelopes
 from tests.fuzz.envelopes import decode_outcome
 from tests.fuzz.target import mutate

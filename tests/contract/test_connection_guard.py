@@ -21,7 +21,7 @@ from supvisors.bus.zmq.connection_guard import (
 )
 from supvisors.core.inputs import CallReceived, HeartbeatReceived
 from supvisors.core.messages import Call, Heartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver
 from tests.contract.test_mesh import TICK, Linked
 from tests.intruder import NOBODY, connected_as_nobody

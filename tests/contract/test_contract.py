@@ -54,7 +54,7 @@ from supvisors.core.messages import (
     HostRecovered,
     HostSets,
 )
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import (
     CODEC,
     Agent,

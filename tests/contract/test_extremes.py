@@ -75,9 +75,9 @@ from supvisors.core.records import (
     RulesRecord,
     RunRecord,
 )
-from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo
-from supvisors.model import ProcessState as S
-from supvisors.runs import Origin, Phase, ProgramReport, Run, RunCommand
+from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessInfo
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.storage.table_format import encode_message
 from tests.contract.member import BOOT, NAME, Member
 

@@ -20,7 +20,7 @@ from supvisors.bus.network_transport import FLOODED
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.inputs import HeartbeatReceived
 from supvisors.core.messages import Heartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver, MeshPuppet
 from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser

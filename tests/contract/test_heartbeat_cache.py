@@ -9,7 +9,7 @@ import pytest
 from supvisors.bus.codec import Codec, HeartbeatEnvelope, PeerMessageError
 from supvisors.bus.heartbeat_cache import HeartbeatCache
 from supvisors.core.messages import Heartbeat, Vote
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 
 CODEC = Codec()
 HEARTBEAT = Heartbeat(

@@ -23,8 +23,8 @@ from supvisors.bus.zmq.sockets import create_socket
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import BusInput, HeartbeatReceived, SnapshotReceived
 from supvisors.core.messages import Heartbeat
+from supvisors.domain.model import SupvisorsState
 from supvisors.keys import Keys
-from supvisors.model import SupvisorsState
 from supvisors.system.file_limit import open_files
 from tests.contract.drivers import TIMEOUT_S, make_snapshot
 from tests.journal.harness import RecordingLog

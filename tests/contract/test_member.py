@@ -30,8 +30,8 @@ from supvisors.core.messages import (
 )
 from supvisors.core.plausibility import WAIT_MAX_S
 from supvisors.core.records import Cause, CauseKind, DesiredState, Machine
-from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo, ProcessState
-from supvisors.runs import PROGRAMS_MAX, REPORTS_MAX, SELF_FENCE_MAX_S, ProgramReport
+from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessInfo, ProcessState
+from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, SELF_FENCE_MAX_S, ProgramReport
 from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
 

@@ -26,7 +26,7 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.messages import Heartbeat, RosterEntry
-from supvisors.model import ProcessInfo, ProcessState, SupvisorsState
+from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
 from supvisors.system.log import Log, line
 from tests.contract.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot
 

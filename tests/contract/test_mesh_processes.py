@@ -21,7 +21,7 @@ from supvisors.core.inputs import (
     SnapshotReceived,
     StreamRecordReceived,
 )
-from supvisors.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessInfo, ProcessState
 from tests.contract.drivers import TIMEOUT_S, Agent, MeshDriver, make_snapshot
 from tests.ports import internal_port
 

@@ -21,7 +21,7 @@ from supvisors.bus.nats.subjects import api
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.inputs import HeartbeatReceived
 from supvisors.core.messages import Heartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC
 from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser

@@ -24,7 +24,7 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.messages import Heartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import MemoryDriver, changed, make_snapshot
 from tests.memory_bus import WAITING_MAX, MemoryTransport
 

@@ -23,7 +23,7 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     ApplicationRule,
     ExtraArgs,
@@ -33,7 +33,7 @@ from supvisors.model import (
     RunningFailureStrategy,
     Topology,
 )
-from supvisors.runs import Instruction, Instructions, Origin, Phase, ProgramReport, Run
+from supvisors.domain.runs import Instruction, Instructions, Origin, Phase, ProgramReport, Run
 from tests.core.fixed_rules import FixedRules
 
 DIRECTORS: Final = ("alpha", "beta")

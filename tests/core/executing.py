@@ -5,8 +5,8 @@ from __future__ import annotations
 from supvisors.core.inputs import LocalResult, MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal
-from supvisors.model import BY_COMMAND
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_COMMAND
+from supvisors.domain.model import ProcessState as S
 from tests.core.linked import LinkedCluster
 
 

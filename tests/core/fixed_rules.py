@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from supvisors.model import ApplicationRule, ProcessRule, is_label
+from supvisors.domain.model import ApplicationRule, ProcessRule, is_label
 
 _DEFAULT_APPLICATION = ApplicationRule()
 _DEFAULT_PROCESS = ProcessRule()

@@ -36,7 +36,7 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     ProcessInfo,
     ProcessRule,
@@ -44,7 +44,7 @@ from supvisors.model import (
     RunningFailureStrategy,
     SupvisorsState,
 )
-from supvisors.runs import RunCommand
+from supvisors.domain.runs import RunCommand
 from tests.core.stage import acknowledgements
 from tests.core.taps import Tap
 

@@ -33,7 +33,7 @@ from supvisors.core.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessInfo,

@@ -20,7 +20,7 @@ from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunL
 from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import IntentState, ProcessExplanation
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,
     ApplicationStatus,
@@ -31,7 +31,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.runs import Instructions, RunCommand
+from supvisors.domain.runs import Instructions, RunCommand
 from tests.core.fixed_rules import FixedRules
 from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap

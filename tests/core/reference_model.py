@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     ApplicationState,
     ApplicationStatus,

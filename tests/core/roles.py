@@ -10,7 +10,7 @@ from supvisors.core.inputs import Input, LeaseResult, NatsLink, Started
 from supvisors.core.messages import Heartbeat, LeaseValue
 from supvisors.core.outputs import LeaseOutput, Output, ReadLease, TableStreamOutput
 from supvisors.core.rulebook import NO_RULES, RuleBook
-from supvisors.model import SupvisorsState, Topology
+from supvisors.domain.model import SupvisorsState, Topology
 from tests.core.stage import LOCAL, USUAL, Peer, Stage
 from tests.core.taps import Tap, tap
 from tests.sim.storage import Stream

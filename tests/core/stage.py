@@ -36,7 +36,13 @@ from supvisors.core.rulebook import NO_RULES
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import AddressState, AddressStatus, ProcessState, ProcessStatus, SupvisorsState
+from supvisors.domain.model import (
+    AddressState,
+    AddressStatus,
+    ProcessState,
+    ProcessStatus,
+    SupvisorsState,
+)
 from tests.core.taps import Tap, tap
 
 LOCAL = "alpha"

@@ -28,7 +28,7 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Heartbeat
 from supvisors.core.outputs import LogEntry, Output, Publish
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     Body,
     ExitFacts,
@@ -38,7 +38,7 @@ from supvisors.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.runs import RunCommand
+from supvisors.domain.runs import RunCommand
 from supvisors.shared.run_tracker import RunTracker
 from tests.core.fixed_rules import FixedRules
 

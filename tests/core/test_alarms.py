@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.health import AlarmWatch, assess_health
-from supvisors.model import AlarmStatus, ProcessRule
-from supvisors.model import ProcessState as S
-from supvisors.runs import CheckOutcome
+from supvisors.domain.model import AlarmStatus, ProcessRule
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import CheckOutcome
 from tests.core.executing import ExecutingCluster
 from tests.core.orchestration.test_readiness import checked, started
 from tests.core.test_health import CASES, CHECKED, ELSEWHERE, OPTIONAL, REQUIRED, WEB

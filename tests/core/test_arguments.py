@@ -12,8 +12,8 @@ from supvisors.core.inputs import CallReceived, DirectCommand
 from supvisors.core.messages import Call, Request, RequestAction
 from supvisors.core.outputs import RunLocal, SendCallResult
 from supvisors.core.records import Cause, CauseKind, DesiredState
-from supvisors.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 

@@ -8,13 +8,13 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.messages import RequestAction
-from supvisors.model import (
+from supvisors.domain.model import (
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 

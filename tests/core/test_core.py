@@ -16,7 +16,7 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.outputs import LogEntry, Publish, PublishRemoval
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,

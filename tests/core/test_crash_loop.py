@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.state import crash_loop
-from supvisors.model import ExitFacts, ProcessInfo
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ExitFacts, ProcessInfo
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.orchestration.test_process_diagnosis import WEB, shop, warnings
 from tests.core.stage import LOCAL

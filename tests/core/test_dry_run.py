@@ -15,8 +15,7 @@ from supvisors.core.inputs import Input
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.outputs import Output
-from supvisors.dump import read_dump
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
     ProcessRule,
@@ -24,6 +23,7 @@ from supvisors.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
+from supvisors.dump import read_dump
 from tests.core.managed import ManagedCluster
 from tests.sim.faults import storm
 from tests.sim.world import World

@@ -20,9 +20,9 @@ from supvisors.core.health import PROBLEMS_MAX, PROCESSES_MAX
 from supvisors.core.inputs import MasterRequest, ProbeReport, SetAbsence
 from supvisors.core.messages import Request
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
-from supvisors.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
-from supvisors.runs import CheckOutcome
+from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import CheckOutcome
 from tests.agent.handlers.contexts import context_for
 from tests.core.executing import ExecutingCluster
 from tests.core.large import LargeCluster

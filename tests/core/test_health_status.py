@@ -7,9 +7,9 @@ import pytest
 from supvisors.agent.handlers.queries import metrics
 from supvisors.core import Core
 from supvisors.core.inputs import Input
-from supvisors.model import ApplicationStatus, Body, HealthStatus, ProcessRule
-from supvisors.model import HealthState as H
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ApplicationStatus, Body, HealthStatus, ProcessRule
+from supvisors.domain.model import HealthState as H
+from supvisors.domain.model import ProcessState as S
 from supvisors.wire import header_of
 from tests.core.stage import changed, stage
 from tests.core.taps import as_received, bodies, started, tap

@@ -6,7 +6,7 @@ from enum import IntEnum, StrEnum
 
 import pytest
 
-from supvisors.model import (
+from supvisors.domain.model import (
     PID_STATES,
     PRESENT_STATES,
     AddressState,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from supvisors.model import ApplicationRule, HealthState, ProcessRule
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ApplicationRule, HealthState, ProcessRule
+from supvisors.domain.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, ranks
 

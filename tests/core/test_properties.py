@@ -24,7 +24,7 @@ from supvisors.core.outputs import Output
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import LostHostState, Process
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,

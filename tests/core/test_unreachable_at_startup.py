@@ -9,9 +9,9 @@ import pytest
 from supvisors.core.messages import HostLost, RequestAction, Vote
 from supvisors.core.outputs import FetchStream
 from supvisors.core.records import Assignment, RunRecord
-from supvisors.model import ProcessInfo
-from supvisors.model import ProcessState as S
-from supvisors.runs import Phase
+from supvisors.domain.model import ProcessInfo
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import Phase
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, Stage, of, stage
 

@@ -12,7 +12,7 @@ from supervisor.xmlrpc import Faults
 
 from supvisors.agent.handlers import CommandRejectedError, perform
 from supvisors.core.view import Intent
-from supvisors.model import AddressState, SupvisorsState, SupvisorsStatus
+from supvisors.domain.model import AddressState, SupvisorsState, SupvisorsStatus
 from tests.agent.handlers.contexts import VIEW, context_for
 
 ROOT = Path(__file__).parents[2]

@@ -15,7 +15,7 @@ from supervisor.supervisorctl import DefaultControllerPlugin
 
 from supvisors.bus import codec
 from supvisors.cli.command_table import import_command
-from supvisors.model import AddressState, SupvisorsState
+from supvisors.domain.model import AddressState, SupvisorsState
 from tests.cli.harness import run_in_new_interpreter
 from tests.docs.test_many_hosts import run
 from tests.live.cluster import QUICK, Cluster

@@ -27,7 +27,7 @@ from supvisors.agent.tap_frames import CallFrame, decode_command
 from supvisors.core.inputs import Started
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import CompleteRequest
-from supvisors.model import ApplicationRule
+from supvisors.domain.model import ApplicationRule
 from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface

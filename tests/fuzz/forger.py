@@ -29,9 +29,9 @@ from supvisors.config import Settings
 from supvisors.core.inputs import GroupAdded, GroupRemoved, GroupsReset, LocalTick, ReportsChanged
 from supvisors.core.messages import Call, CallResult, HistoryQuery, HostSets, NameClaim
 from supvisors.core.records import Machine
+from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.runs import Origin, Phase, ProgramReport, Run
 from supvisors.journal.outbox import EventOutbox
-from supvisors.model import ProcessInfo, ProcessState
-from supvisors.runs import Origin, Phase, ProgramReport, Run
 from supvisors.system.log import Log
 from tests.contract.anything import Anything, type_hints
 from tests.live.members import Member

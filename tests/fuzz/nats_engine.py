@@ -24,8 +24,8 @@ from supvisors.bus.nats.subjects import Subjects
 from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import HistoryQuery, LeaseValue
 from supvisors.core.outputs import ReadLease, WriteLease
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal.outbox import read_history
-from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.wire.dialect2 import encode_record
 from tests.contract.anything import Anything
 from tests.fuzz.envelopes import CODEC

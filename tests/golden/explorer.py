@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.records import CauseKind
-from supvisors.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from tests.golden.steps import Reconcile
 from tests.golden.world import Program, ViolationError, World
 

@@ -25,8 +25,8 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import resolve
 from supvisors.core.records import Assignment, Cause, RunRecord
+from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Origin, Phase, ProgramReport, Run
 from supvisors.dump import Dump
-from supvisors.runs import ACTIVE_PHASES, HealthState, Origin, Phase, ProgramReport, Run
 
 STEPS_MAX = 60
 

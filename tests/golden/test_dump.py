@@ -6,8 +6,8 @@ import pytest
 
 from supvisors.core.reconciler.model import Application, Cluster, Host, Slot
 from supvisors.core.records import ApplicationRecord, Cause, CauseKind, DesiredState
+from supvisors.domain.model import ApplicationRule, ProcessRule
 from supvisors.dump import Dump, DumpError, read_dump, write_dump
-from supvisors.model import ApplicationRule, ProcessRule
 
 
 def dump_of(desired: DesiredState, host: str = "alpha") -> Dump:

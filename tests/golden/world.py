@@ -14,13 +14,20 @@ from typing import Any, Literal, TypeVar
 
 from supvisors.core.reconciler.model import Application, Cluster, Command, Host, HostState, Slot
 from supvisors.core.records import RULES, ApplicationRecord, Cause, CauseKind, DesiredState
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.runs import Instruction, Instructions, Origin, Phase, ProgramReport, RunCommand
+from supvisors.domain.runs import (
+    Instruction,
+    Instructions,
+    Origin,
+    Phase,
+    ProgramReport,
+    RunCommand,
+)
 from supvisors.shared.run_tracker import RunTracker
 from tests.golden.steps import Reconcile
 

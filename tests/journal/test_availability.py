@@ -13,9 +13,9 @@ import pytest
 
 from supvisors.agent.handlers import CommandContext, CommandRejectedError, perform
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ApplicationState, ApplicationStatus
 from supvisors.journal import Journal
 from supvisors.journal.availability import PERIOD_MS, Availability, Durations
-from supvisors.model import ApplicationState, ApplicationStatus
 from tests.agent.handlers.contexts import context_for
 from tests.core.stage import stage
 from tests.journal.harness import JournalHarness

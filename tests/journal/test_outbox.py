@@ -18,10 +18,10 @@ from supvisors.bus.nats.engine import NatsEngine
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.messages import HistoryQuery, PublishedEvent
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ProcessEvent, ProcessState
 from supvisors.journal import outbox
 from supvisors.journal.outbox import EventOutbox, read_history
 from supvisors.journal.recall import EventRing
-from supvisors.model import ProcessEvent, ProcessState
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 from tests.journal.harness import RecordingLog

@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal import recall
-from supvisors.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessState
 from supvisors.wire import encode
 from supvisors.wire.dialect2 import encode_record
 from tests.journal.harness import JournalHarness, now_ms

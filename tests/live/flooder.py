@@ -18,7 +18,7 @@ from supvisors.bus.codec import Codec, HeartbeatEnvelope, RecordEnvelope
 from supvisors.bus.endpoint import REQUEST_PORT_OFFSET
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import Heartbeat
-from supvisors.model import ProcessState, SupvisorsState
+from supvisors.domain.model import ProcessState, SupvisorsState
 
 HOST = "127.0.0.1"
 BATCH = 100

@@ -30,8 +30,8 @@ from nats.js.api import AckPolicy, ConsumerConfig
 from supvisors.bus.nats import overrides  # noqa: F401 - it silences a warning of nats-py with TLS
 from supvisors.bus.nats.server_conf import Role
 from supvisors.cli.demo.servers import NatsServers
+from supvisors.domain.model import ProcessState
 from supvisors.keys import KeyStore
-from supvisors.model import ProcessState
 from tests.live.harness import BASE, LiveHost, wait_for
 from tests.live.members import nth_event
 from tests.live.nats_admin import use_tls

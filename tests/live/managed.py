@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.cluster import EVERY_S, QUICK, Cluster, cluster
 from tests.live.harness import LiveHost, wait_for
 

@@ -48,10 +48,16 @@ from supvisors.core.outputs import (
     SendCallResult,
     SendHeartbeat,
 )
+from supvisors.domain.model import (
+    AddressState,
+    AddressStatus,
+    ProcessEvent,
+    ProcessInfo,
+    ProcessState,
+)
 from supvisors.journal.outbox import EventOutbox
 from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
-from supvisors.model import AddressState, AddressStatus, ProcessEvent, ProcessInfo, ProcessState
 from supvisors.shared.run_tracker import RunTracker
 from supvisors.storage.roster_file import initial_roster
 from supvisors.system.file_limit import raise_limit

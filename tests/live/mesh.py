@@ -34,8 +34,8 @@ from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
 from supvisors.core.messages import Digests
 from supvisors.core.outputs import FetchStream, SendHeartbeat, SendTableMessage
+from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.keys import Keys, KeyStore
-from supvisors.model import ProcessInfo, ProcessState
 from supvisors.system.file_limit import raise_limit
 from supvisors.system.log import Log
 from tests.live.harness import LiveHost

@@ -25,7 +25,7 @@ import msgspec
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
 from supvisors.agent.tap_frames import CallFrame
 from supvisors.agent.tap_link import TapLink
-from supvisors.runs import Instructions
+from supvisors.domain.runs import Instructions
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 

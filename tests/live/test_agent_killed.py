@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import LiveHost, ReceivedEvents, alive, wait_for
 from tests.live.probe import recorded
 

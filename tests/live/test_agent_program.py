@@ -17,7 +17,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import LiveHost, alive, wait_for
 from tests.live.probe import Probe
 

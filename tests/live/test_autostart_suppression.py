@@ -10,7 +10,7 @@ import json
 
 import pytest
 
-from supvisors.model import BY_AUTORESTART, BY_COMMAND, ProcessState
+from supvisors.domain.model import BY_AUTORESTART, BY_COMMAND, ProcessState
 from tests.live.harness import LiveHost
 from tests.live.probe import Probe
 from tests.ports import free_port

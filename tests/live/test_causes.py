@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_AUTORESTART,
     BY_AUTOSTART,
     BY_COMMAND,

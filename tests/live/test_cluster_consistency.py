@@ -14,7 +14,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live import eventlog
 from tests.live.cluster import LONG, Cluster, cluster
 from tests.live.harness import wait_for

@@ -19,7 +19,7 @@ import pytest
 from supvisors.bus.nats.server_conf import Role
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.client import Event, Missed, connect
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.cli.harness import run
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import BASE, wait_for

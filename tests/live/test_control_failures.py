@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.cli.harness import run
 from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for

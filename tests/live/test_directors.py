@@ -17,7 +17,7 @@ from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import BusInput, HeartbeatReceived, PeerSnapshot
 from supvisors.core.messages import Heartbeat, Vote
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from supvisors.system.log import Log
 from tests.live.cluster import QUICK, Cluster, now
 from tests.live.harness import alive

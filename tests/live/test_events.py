@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.model import PRESENT_STATES, ProcessState
+from supvisors.domain.model import PRESENT_STATES, ProcessState
 from tests.live.harness import LiveHost, ReceivedEvents, alive, wait_for
 
 #: Keys and types of every body (the specification of the event interface; semantics, 2).

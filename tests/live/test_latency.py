@@ -11,7 +11,7 @@ import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import LiveHost, wait_for, wait_program
 from tests.live.probe import Probe
 

@@ -11,8 +11,8 @@ import pytest
 
 from supvisors.core.messages import HostLost
 from supvisors.core.records import HostRecord
-from supvisors.model import ProcessInfo, ProcessState
-from supvisors.runs import PROGRAMS_MAX
+from supvisors.domain.model import ProcessInfo, ProcessState
+from supvisors.domain.runs import PROGRAMS_MAX
 from supvisors.storage.record_file import REPORTS, StateFile
 from supvisors.storage.table_file import TableFile
 from tests.cli.harness import run

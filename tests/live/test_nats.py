@@ -16,7 +16,7 @@ import pytest
 
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.cluster.lease import HOLD_S, TTL_S
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.cli.harness import run
 from tests.live.cluster import LIMIT_S, LONG, Cluster, now, pause
 from tests.live.harness import wait_for

@@ -12,7 +12,13 @@ import signal
 
 import pytest
 
-from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, BY_SURVIVAL, ProcessState
+from supvisors.domain.model import (
+    BY_AUTORESTART,
+    BY_AUTOSTART,
+    BY_COMMAND,
+    BY_SURVIVAL,
+    ProcessState,
+)
 from tests.live.harness import BASE, LiveHost, alive, wait_for
 from tests.live.probe import Probe
 

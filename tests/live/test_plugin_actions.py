@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from supvisors.plugin.actions import TAIL_BYTES_MAX
 from tests.live.harness import LiveHost, alive, command_line, wait_for
 from tests.live.probe import Probe

@@ -17,7 +17,7 @@ from xmlrpc.client import Fault, ServerProxy
 import pytest
 from supervisor.xmlrpc import Faults
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import (
     BASE,
     LiveHost,

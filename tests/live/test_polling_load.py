@@ -12,7 +12,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.cluster import now
 from tests.live.harness import LiveHost, ReceivedEvents, wait_for, wait_program
 from tests.live.pollers import polling

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import LiveHost, command_line, wait_for
 from tests.live.probe import Probe
 

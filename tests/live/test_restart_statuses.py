@@ -12,7 +12,7 @@ from typing import Final
 import pytest
 
 from supvisors.client import Status, Vanished, connect
-from supvisors.model import ApplicationStatus, ProcessStatus
+from supvisors.domain.model import ApplicationStatus, ProcessStatus
 from tests.live.cluster import Cluster
 from tests.live.harness import wait_for
 from tests.live.managed import managed, programs

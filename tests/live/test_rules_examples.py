@@ -18,7 +18,7 @@ from lxml import etree
 
 from supvisors.cli.conf.starter_rules import starter_rules, with_example
 from supvisors.cli.demo import shop
-from supvisors.model import CheckKind
+from supvisors.domain.model import CheckKind
 from supvisors.rules import ClusterRules, parse_rules
 from tests.cli.harness import run
 from tests.live.cluster import EVERY_S, LONG, QUICK, Cluster, cluster

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from supervisor.supervisorctl import LSBInitExitStatuses
 
-from supvisors.model import BY_AUTOSTART
+from supvisors.domain.model import BY_AUTOSTART
 from tests.live.harness import BASE, LiveHost, wait_for
 
 PLUGIN = """

@@ -20,7 +20,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live.harness import LiveHost, wait_for
 from tests.soak.processes import IS_LONG, Id, Reader
 

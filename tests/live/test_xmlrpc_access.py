@@ -13,7 +13,7 @@ from xmlrpc.client import Fault, ServerProxy, dumps, loads
 
 import pytest
 
-from supvisors.model import BY_COMMAND, BY_LOCAL_COMMAND, ProcessState
+from supvisors.domain.model import BY_COMMAND, BY_LOCAL_COMMAND, ProcessState
 from tests.live.harness import BASE, LiveHost
 from tests.live.probe import Probe
 from tests.ports import free_port

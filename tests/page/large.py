@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable
 
 from supvisors.core.outputs import Publish
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,

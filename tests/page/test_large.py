@@ -17,7 +17,13 @@ from playwright.sync_api import Browser, BrowserContext, expect
 
 from supvisors.api.roles import Role
 from supvisors.core.outputs import Publish
-from supvisors.model import AddressState, AddressStatus, HealthState, HealthStatus, ProcessState
+from supvisors.domain.model import (
+    AddressState,
+    AddressStatus,
+    HealthState,
+    HealthStatus,
+    ProcessState,
+)
 from supvisors.publisher import publisher
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.live.harness import wait_for

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from supervisor.states import ProcessStates, SupervisorStates
 
-from supvisors import model
+from supvisors.domain import model
 from supvisors.plugin import causes
 from supvisors.plugin.causes import (
     BY_AUTORESTART,

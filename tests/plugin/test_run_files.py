@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from supvisors.domain.runs import Instruction, Instructions
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.run_files import RunFiles
-from supvisors.runs import Instruction, Instructions
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 from tests.intruder import NOBODY

@@ -10,8 +10,7 @@ from typing import Any, TypeVar
 
 import zmq
 
-from supvisors.journal import Journal
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,
@@ -23,6 +22,7 @@ from supvisors.model import (
     SupvisorsState,
     SupvisorsStatus,
 )
+from supvisors.journal import Journal
 from supvisors.publisher import HOST, Port, Publisher
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import header_of

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import zmq
 
+from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 from supvisors.keys import KeyKind, KeyStore
-from supvisors.model import SupvisorsState, SupvisorsStatus
 from supvisors.publisher import HOST, ClientAuth, CurvePort, Publisher
 from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGES_PER_S_MAX
 from supvisors.publisher.zmtp import Violation

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     HealthState,

@@ -19,8 +19,8 @@ import pytest
 import zmq
 
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal
-from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX
 from supvisors.publisher.service import EventService

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from supvisors.model import Body, SupvisorsState, SupvisorsStatus
+from supvisors.domain.model import Body, SupvisorsState, SupvisorsStatus
 from supvisors.publisher import HOST, EventPortInUseError, Port
 from supvisors.publisher.port import MESSAGES_MAX
 from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX

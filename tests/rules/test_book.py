@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.rulebook import RuleBook as Contract
-from supvisors.model import ProcessRule, process_index
+from supvisors.domain.model import ProcessRule, process_index
 from supvisors.rules import ClusterRules
 from tests.rules.harness import book, in_application, in_program
 

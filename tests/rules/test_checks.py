@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.model import Check, CheckKind, ProcessRule
+from supvisors.domain.model import Check, CheckKind, ProcessRule
 from supvisors.rules.changes import changes
 from tests.rules.harness import book, errors_of, in_program, warnings
 

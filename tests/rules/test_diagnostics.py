@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.config import ConfigError
-from supvisors.patterns import HINT
+from supvisors.domain.patterns import HINT
 from supvisors.rules import parse_rules, read_configured_files
 from tests.config.test_settings import parse
 from tests.rules.harness import ADDRESSES, errors_of, in_application, in_program

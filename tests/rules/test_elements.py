@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
     ExtraArgs,

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.formula import FormulaTally
+from supvisors.domain.formula import FormulaTally
 from tests.rules.harness import book, errors_of, in_application
 
 PROCESSES = {"db": True, "web_1": True, "web_2": False, "a.c": True, "abc": False}

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.model import process_index
+from supvisors.domain.model import process_index
 from supvisors.rules import lint_rules, parse_rules
 from tests.rules.harness import ADDRESSES, FILE, book, in_application
 

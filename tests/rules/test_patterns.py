@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.patterns import PatternError, compile_pattern
+from supvisors.domain.patterns import PatternError, compile_pattern
 from tests.rules.harness import book, errors_of, in_application
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from tests.rules.harness import FILE, book, in_application, in_program, warnings
 
 R = RunningFailureStrategy

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.runs import (
+from supvisors.domain.runs import (
     PROGRAMS_MAX,
     Instruction,
     Instructions,

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.runs import (
+from supvisors.domain.runs import (
     CheckOutcome,
     ExecutionId,
     HealthState,

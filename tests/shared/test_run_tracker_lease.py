@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.runs import Instruction, Instructions, Phase, RunCommand
+from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand
 from supvisors.shared.run_tracker import Rejection, RunTracker
 
 DB = "shop:db"

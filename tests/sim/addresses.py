@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.sim.faults import Plan
 from tests.sim.workload import FIRST_FULL_SEED, Workload
 

@@ -27,7 +27,7 @@ from supvisors.core.outputs import (
     WriteLease,
 )
 from supvisors.core.records import HostRecord
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.memory_bus import DeliveryRule, Network, NetworkReceiver, Schedule
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host, Servers

@@ -18,7 +18,7 @@ from supvisors.core.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.model import AddressState, ProcessInfo, ProcessState
+from supvisors.domain.model import AddressState, ProcessInfo, ProcessState
 from tests.memory_bus import Network
 from tests.sim.scheduler import Scheduler
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from supvisors.core.outputs import DirectorsChanged, Output, SendHeartbeat
 from supvisors.core.records import DirectorRecord
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.checker.history import History
 from tests.sim.faults import FIRST_FAULT_S, Plan
 from tests.sim.host import Agent, Host

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.outputs import EventGap, FetchStream, Output, Publish
-from supvisors.model import ProcessEvent
+from supvisors.domain.model import ProcessEvent
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 

@@ -16,7 +16,7 @@ from supvisors.core.messages import Vote
 from supvisors.core.reconciler.model import Reason, Slot, State
 from supvisors.core.reconciler.observe import is_stopped_by_operator
 from supvisors.core.view import HELD, ProcessExplanation, replica_name
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     PRESENT_STATES,
     AddressState,
@@ -29,7 +29,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.runs import Instruction
+from supvisors.domain.runs import Instruction
 from tests.checker.history import Ending, History
 from tests.checker.slots import allowed_hosts
 from tests.checker.timeline import Timeline

@@ -12,7 +12,7 @@ from typing import Final
 from supvisors.core.cluster.liveness_probes import PROBE_TICKS
 from supvisors.core.inputs import HeartbeatReceived, Input, ProbeReport, SetFence, Started
 from supvisors.core.messages import Absence, Fence, Heartbeat
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 from tests.core.heartbeats import long_form
 from tests.sim.faults import Plan
 from tests.sim.host import Agent

@@ -13,7 +13,7 @@ from random import Random
 from typing import Final, Literal
 
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.sim.workload import FIRST_FULL_SEED
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")

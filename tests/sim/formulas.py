@@ -8,7 +8,7 @@ from itertools import product
 from random import Random
 from typing import Final
 
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     ApplicationState,
     ApplicationStatus,

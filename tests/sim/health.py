@@ -11,8 +11,14 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Final
 
-from supvisors.model import Check, CheckKind, HealthState, ProcessRule, RunningFailureStrategy
-from supvisors.runs import CheckOutcome, Run
+from supvisors.domain.model import (
+    Check,
+    CheckKind,
+    HealthState,
+    ProcessRule,
+    RunningFailureStrategy,
+)
+from supvisors.domain.runs import CheckOutcome, Run
 from tests.checker.history import NEVER
 from tests.sim.host import Agent, Host
 from tests.sim.scheduler import Scheduler

@@ -76,8 +76,8 @@ from supvisors.core.outputs import (
     WriteTableStream,
 )
 from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
+from supvisors.domain.model import HealthState, ProcessInfo, Topology
 from supvisors.journal.recall import EventRing
-from supvisors.model import HealthState, ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
 from tests.memory_bus import MemoryTransport
 from tests.sim.invariant import InvariantError

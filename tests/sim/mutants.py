@@ -32,8 +32,13 @@ from supvisors.core.outputs import (
 from supvisors.core.reconciler.model import Slot
 from supvisors.core.records import NO_CAUSE, RULES, CauseKind
 from supvisors.core.rulebook import RuleBook
-from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
-from supvisors.runs import RunCommand
+from supvisors.domain.model import (
+    ApplicationRule,
+    ProcessRule,
+    ProcessState,
+    RunningFailureStrategy,
+)
+from supvisors.domain.runs import RunCommand
 from supvisors.shared.run_tracker import RunTracker
 
 _CALL_ID = "mutant"

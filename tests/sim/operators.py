@@ -13,7 +13,7 @@ from supvisors.agent.handlers.context import CheckedRules
 from supvisors.core.inputs import MasterRequest, RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.records import RulesRecord
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 from tests.checker.history import Action, Command, History, Result, application_of
 from tests.checker.slots import APPLICATION_ACTIONS
 from tests.memory_bus import DeliveryRule

@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.model import Distribution, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
 from tests.sim.faults import Plan
 from tests.sim.host import Host
 from tests.sim.workload import FIRST_FULL_SEED, Workload

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from supvisors.core.iteration import CONFIRM_TIMEOUT_S
 from supvisors.core.outputs import Output, Publish
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     PRESENT_STATES,
     AddressState,

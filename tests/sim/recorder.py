@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from supvisors.model import HealthState, ProcessState
+from supvisors.domain.model import HealthState, ProcessState
 from tests.checker.history import Ending, Fault, FaultKind, History, Origin, SupervisordRecorder
 from tests.sim.scheduler import Scheduler
 from tests.sim.workload import Key

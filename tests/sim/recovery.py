@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from supvisors.model import ProcessRule
+from supvisors.domain.model import ProcessRule
 from tests.checker.failures import RESTARTING
 from tests.checker.history import NEVER, Breakdown
 from tests.sim.faults import Fault, FinalEvent, Plan

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core import Core, PeerLimits
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
 from tests.checker.history import Action
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.runs import Outcome, run_world

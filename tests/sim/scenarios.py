@@ -12,7 +12,12 @@ from functools import partial
 from typing import Final
 
 from supvisors.core import Core, PeerLimits
-from supvisors.model import ApplicationRule, Distribution, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import (
+    ApplicationRule,
+    Distribution,
+    ProcessRule,
+    RunningFailureStrategy,
+)
 from tests.checker.history import NEVER, Action, application_of
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.health import LIVENESS

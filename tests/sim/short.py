@@ -27,7 +27,7 @@ from supvisors.core.outputs import (
     Publish,
     SendHeartbeat,
 )
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
     HealthStatus,

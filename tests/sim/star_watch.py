@@ -15,7 +15,7 @@ from supvisors.core.outputs import (
     SendCall,
     SendHeartbeat,
 )
-from supvisors.model import AddressState, AddressStatus
+from supvisors.domain.model import AddressState, AddressStatus
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError

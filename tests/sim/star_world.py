@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core.cluster.lease import HOLD_S
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.memory_bus import DeliveryRule
 from tests.sim.faults import SERVERS, Fault
 from tests.sim.floods import Floods

@@ -14,7 +14,7 @@ from random import Random
 from typing import Final, Literal
 
 from supvisors.core.inputs import ProcessChanged, ProcessListLoaded, TapRecord
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_AUTORESTART,
     BY_AUTOSTART,
     BY_COMMAND,
@@ -25,7 +25,7 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
-from supvisors.runs import CheckOutcome, Instructions, Phase, ProgramReport, Run, RunCommand
+from supvisors.domain.runs import CheckOutcome, Instructions, Phase, ProgramReport, Run, RunCommand
 from supvisors.shared.run_tracker import RunTracker
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap

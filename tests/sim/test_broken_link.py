@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.sim.test_clones import DIRECTORS, MESH, STAR, Cluster, agent_of
 
 DB = "shop:db"

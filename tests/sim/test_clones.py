@@ -11,7 +11,7 @@ from supvisors.core import PeerLimits
 from supvisors.core.inputs import Input, MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest, Output
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     ApplicationRule,
     ProcessRule,

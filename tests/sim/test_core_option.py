@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from supvisors.core import PeerLimits
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Action
 from tests.sim.faults import NAMES, Plan
 from tests.sim.workload import Program, Workload

@@ -12,7 +12,7 @@ from supvisors.core.inputs import Input, MasterRequest, RecoverQuorum
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest, Output
 from supvisors.core.records import DIRECTORS_KEY
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
 from tests.checker.history import NEVER
 from tests.sim.faults import NAMES, Plan
 from tests.sim.host import Agent

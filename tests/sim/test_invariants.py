@@ -13,7 +13,13 @@ from supvisors.core.inputs import HeartbeatReceived, Input, SnapshotReceived
 from supvisors.core.messages import Vote
 from supvisors.core.outputs import Output, Publish, SendHeartbeat
 from supvisors.core.view import Statuses
-from supvisors.model import AddressState, ProcessEvent, ProcessState, ProcessStatus, SupvisorsStatus
+from supvisors.domain.model import (
+    AddressState,
+    ProcessEvent,
+    ProcessState,
+    ProcessStatus,
+    SupvisorsStatus,
+)
 from tests.sim.faults import storm
 from tests.sim.invariant import InvariantError
 from tests.sim.workload import PLAIN

@@ -14,8 +14,8 @@ from supvisors.core import Core, PeerLimits
 from supvisors.core.health import group_problems
 from supvisors.core.inputs import Input
 from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.domain.model import ApplicationRule, ProcessStatus
 from supvisors.journal.system_history import SystemHistory
-from supvisors.model import ApplicationRule, ProcessStatus
 from tests.checker.builder import rule
 from tests.checker.history import Action
 from tests.sim.faults import Plan

@@ -10,8 +10,8 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.records import NO_CAUSE
-from supvisors.model import ConciliationStrategy, Distribution, ProcessRule
-from supvisors.model import RunningFailureStrategy as Strategy
+from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
+from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.shared import run_tracker
 from tests.checker.history import Action
 from tests.checker.report import Property

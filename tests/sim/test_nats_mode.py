@@ -14,7 +14,7 @@ import pytest
 from supvisors.core import Core, PeerLimits
 from supvisors.core.inputs import Input, NatsLink, SnapshotReceived, Wake
 from supvisors.core.outputs import Output
-from supvisors.model import AddressState, ApplicationRule, ProcessRule, Topology
+from supvisors.domain.model import AddressState, ApplicationRule, ProcessRule, Topology
 from tests.checker.history import Action
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.invariant import InvariantError

@@ -12,7 +12,12 @@ from supvisors.agent import handlers
 from supvisors.core import PeerLimits
 from supvisors.core.inputs import Input
 from supvisors.core.outputs import CompleteRequest, Output
-from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
+from supvisors.domain.model import (
+    ApplicationRule,
+    ProcessRule,
+    ProcessState,
+    RunningFailureStrategy,
+)
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Setting
 from tests.sim.liveness import POLL_INTERVAL_S

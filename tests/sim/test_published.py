@@ -8,7 +8,7 @@ from typing import Any, Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.model import ProcessRule
+from supvisors.domain.model import ProcessRule
 from tests.checker.history import Action
 from tests.sim import mutants
 from tests.sim.faults import Fault

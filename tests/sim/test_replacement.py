@@ -9,7 +9,7 @@ from typing import Final, get_args
 
 import pytest
 
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.checker.history import Ending, Result
 from tests.sim import mutants
 from tests.sim.replacement import Replaced, ReplacementWorld, run_replacement

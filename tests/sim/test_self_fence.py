@@ -11,7 +11,7 @@ import pytest
 from supvisors.core import PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.orchestration.host_leases import HostLeases
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
 from tests.checker.history import Ending, Run
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.runs import run_world

@@ -25,7 +25,7 @@ from supvisors.core.inputs import (
 from supvisors.core.outputs import Output, SaveTable, SendTableMessage, TableStreamOutput
 from supvisors.core.records import ApplicationRecord
 from supvisors.core.replication.quorum import Quorum
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from supvisors.system.log import Log
 from tests.live.nats_setup import servers
 from tests.sim.faults import NAMES, Fault, Plan

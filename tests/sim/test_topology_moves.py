@@ -9,7 +9,7 @@ from itertools import permutations
 import pytest
 
 from supvisors.core.records import ApplicationRecord
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     ApplicationRule,
     ProcessRule,

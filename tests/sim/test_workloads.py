@@ -9,7 +9,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Ending
 from tests.sim import faults
 from tests.sim.baseline import TEST_SEEDS

@@ -31,7 +31,7 @@ from supvisors.core.outputs import (
     SendCall,
     SendHeartbeat,
 )
-from supvisors.model import (
+from supvisors.domain.model import (
     PID_STATES,
     AddressState,
     AddressStatus,

@@ -10,7 +10,7 @@ from typing import Final, Literal
 
 from supvisors.core import Policy
 from supvisors.core.rulebook import RuleBook
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,

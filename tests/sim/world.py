@@ -17,7 +17,7 @@ from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.inputs import Input, SetFence
 from supvisors.core.messages import HostLost
 from supvisors.core.outputs import AppendRecord, CompleteRequest, Output, Publish
-from supvisors.model import AddressState, AddressStatus, Topology
+from supvisors.domain.model import AddressState, AddressStatus, Topology
 from tests.checker import history as recorded
 from tests.checker.check import check
 from tests.checker.report import Report

@@ -27,7 +27,7 @@ import zmq
 from supvisors.client import eventsocket
 from supvisors.client.stream import EventStream, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
-from supvisors.model import ProcessStatus
+from supvisors.domain.model import ProcessStatus
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 from supvisors.wire.sync.watermarks import Cursor

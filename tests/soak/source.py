@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import Final
 
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal, JournalLimits
-from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.publisher import HOST, Port, port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log

@@ -25,9 +25,9 @@ import pytest
 
 from supvisors.agent import backup_file
 from supvisors.core.records import Assignment
+from supvisors.domain.runs import Phase
 from supvisors.journal.spool import parse_item
 from supvisors.keys.store import KeyStore
-from supvisors.runs import Phase
 from supvisors.shared.instance import owner_of
 from supvisors.storage.record_file import CHECKPOINTS, INSTRUCTIONS, LAST_KNOWN, StateFile
 from supvisors.storage.saved_records import SavedRecords

@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import Input, SetFence
 from supvisors.core.outputs import LogEntry, Output, Publish
-from supvisors.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
+from supvisors.domain.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
 from tests.memory_bus import Network
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes

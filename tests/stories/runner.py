@@ -14,7 +14,7 @@ from typing import Literal, Protocol, cast
 from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import AgentLeaving, Input, Started, Wake
 from supvisors.core.outputs import LogEntry, Output, Publish
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,
     ApplicationStatus,

@@ -22,8 +22,8 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.core.outputs import EventGap, EventOutput, Publish
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal, JournalLimits
-from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log

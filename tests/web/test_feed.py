@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from supvisors.api.roles import Role
-from supvisors.model import ProcessEvent, ProcessState, ProcessStatus
+from supvisors.domain.model import ProcessEvent, ProcessState, ProcessStatus
 from supvisors.storage.tokens import TokenStore, new_token
 from supvisors.web import limits
 from supvisors.web.feed.messages import StreamMessage, message_of

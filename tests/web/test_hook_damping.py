@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from supvisors.config.hooks import parse_hook
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     Body,

@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HookSettings, parse_hook
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     HealthState,

@@ -20,7 +20,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.live import eventlog
 from tests.live.harness import wait_for
 from tests.ports import free_port

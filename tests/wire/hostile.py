@@ -9,7 +9,7 @@ from random import Random
 from msgspec.structs import replace
 
 from supvisors import wire
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     ProcessEvent,

@@ -7,7 +7,7 @@ from typing import Any, Final
 from hypothesis import strategies as st
 
 from supvisors import wire
-from supvisors.model import (
+from supvisors.domain.model import (
     PID_STATES,
     AddressState,
     AddressStatus,

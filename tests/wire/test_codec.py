@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors import wire
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     Body,

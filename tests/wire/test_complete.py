@@ -8,7 +8,8 @@ from typing import get_args
 import msgspec
 import pytest
 
-from supvisors import model, utils, wire
+from supvisors import utils, wire
+from supvisors.domain import model
 from supvisors.wire import Reason
 from supvisors.wire.schema import TABLE, SchemaRow
 from tests.wire.vectors import CASES, FILES, INVALID, SCHEMAS, VALID, Case, load

@@ -15,7 +15,7 @@ from jsonschema import Draft202012Validator
 from referencing import Registry, Resource
 
 from supvisors import wire
-from supvisors.model import Body, ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
+from supvisors.domain.model import Body, ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.wire import Reason, WireError, body_as_dict, dialect2, header_of
 from supvisors.wire.dialect2 import (
     HeartbeatMessage,

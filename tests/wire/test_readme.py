@@ -8,8 +8,8 @@ from typing import Final
 import msgspec
 import pytest
 
-from supvisors import model
-from supvisors.model import ProcessFacts
+from supvisors.domain import model
+from supvisors.domain.model import ProcessFacts
 from supvisors.wire import HEADERS, Reason
 from supvisors.wire.dialect2 import Meta, PageMeta, Positions
 from supvisors.wire.requests import PAGE_RECORDS_MAX, SLOTS, TOPIC_BYTES_MAX

@@ -11,7 +11,7 @@ from hypothesis import given
 from jsonschema import Draft202012Validator
 
 from supvisors import wire
-from supvisors.model import Body
+from supvisors.domain.model import Body
 from tests.wire.strategies import bent, bodies
 from tests.wire.vectors import CASES, SCHEMAS, Case, load
 

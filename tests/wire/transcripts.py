@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from supvisors.model import ProcessFacts
+from supvisors.domain.model import ProcessFacts
 from supvisors.wire import WireError, body_as_dict, header_of
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import (

@@ -73,10 +73,10 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.records import DirectorRecord
 from supvisors.core.view import ProcessExplanation
-from supvisors.model import ProcessInfo, ProcessState, Topology
+from supvisors.domain.model import ProcessInfo, ProcessState, Topology
+from supvisors.domain.runs import Instructions
 from supvisors.publisher import HOST
 from supvisors.publisher.service import EventService
-from supvisors.runs import Instructions
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.directory_lock import StateDirLock
 from supvisors.storage.record_file import ALARMS

@@ -16,7 +16,7 @@ from supvisors.api.roles import Role, redact
 from supvisors.api.table import SPECS
 from supvisors.core.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from supvisors.storage.saved_records import SavedRecords
 
 #: How long a reply waits for a slow disk. This is well below the timeout of a call.

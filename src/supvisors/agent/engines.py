@@ -14,8 +14,8 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.config import AddressEntry, Settings
+from supvisors.domain.model import Topology
 from supvisors.keys import Keys, KeyStore
-from supvisors.model import Topology
 from supvisors.system.log import Log
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import Final
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.zmq.connection_guard import CONNECTIONS_BASE, CONNECTIONS_PER_PEER
 from supvisors.config import Settings
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from supvisors.publisher import HOST
 from supvisors.system.receive_guard import InputLimit
 

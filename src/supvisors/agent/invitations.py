@@ -34,8 +34,8 @@ from supvisors.config import ConfigError, Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request, RosterEntry
+from supvisors.domain.model import Topology
 from supvisors.keys import Keys
-from supvisors.model import Topology
 from supvisors.rules import combine_files, find_files
 from supvisors.shared.files import read_whole
 from supvisors.system.log import Log

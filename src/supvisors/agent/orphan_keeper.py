@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_SELF_FENCE,
     PRESENT_STATES,
     ExitFacts,
@@ -25,7 +25,7 @@ from supvisors.model import (
     ProcessState,
     namespec,
 )
-from supvisors.runs import Instructions
+from supvisors.domain.runs import Instructions
 from supvisors.shared.liveness_probe import ProbeEndpoint, ProbePort
 from supvisors.shared.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.shared.process_group import ProcessGroup

@@ -29,11 +29,11 @@ from supvisors.config import (
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import DirectorsChanged, PersistRoster
 from supvisors.core.records import DirectorRecord
+from supvisors.domain.model import Topology
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY
 from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
 from supvisors.keys import Keys
-from supvisors.model import Topology
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import ClusterRules, parse_files, read_configured_files

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.startup import StartupError
-from supvisors.model import ProcessInfo
+from supvisors.domain.model import ProcessInfo
 from supvisors.shared.installation import extra_hint
 from supvisors.system.tasks import in_thread
 

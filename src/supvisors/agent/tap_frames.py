@@ -23,7 +23,7 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.model import (
+from supvisors.domain.model import (
     DEFAULT_TIMING,
     TEXT_LENGTH_MAX,
     ExitFacts,
@@ -31,7 +31,7 @@ from supvisors.model import (
     ProcessState,
     Timing,
 )
-from supvisors.runs import ProgramReport
+from supvisors.domain.runs import ProgramReport
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 4

@@ -30,7 +30,7 @@ from supvisors.agent.tap_frames import (
     record_input,
 )
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
-from supvisors.runs import Instructions
+from supvisors.domain.runs import Instructions
 from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 

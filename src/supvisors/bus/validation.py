@@ -55,7 +55,7 @@ from supvisors.core.records import (
     TableRecord,
     VoterRecord,
 )
-from supvisors.model import (
+from supvisors.domain.model import (
     DIRECTORS_MAX,
     LABEL_LENGTH_MAX,
     LABELS_MAX,
@@ -67,7 +67,7 @@ from supvisors.model import (
     ProcessState,
     StartingStrategy,
 )
-from supvisors.runs import (
+from supvisors.domain.runs import (
     ACTIVE_PHASES,
     CONCLUDED_PHASES,
     HOST_FAILURES_MAX,

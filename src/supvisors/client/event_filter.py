@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,
     ApplicationStatus,

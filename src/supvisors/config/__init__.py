@@ -16,7 +16,7 @@ from supvisors.config.table import (
     PROBE_PORT_OFFSET,
     Option,
 )
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 
 __all__ = [
     "BUS_PORT_OFFSETS",

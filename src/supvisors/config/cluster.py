@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 
 NATS_PORT: Final = 4222
 SCHEMES: Final = ("nats", "tls")

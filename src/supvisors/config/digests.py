@@ -11,7 +11,7 @@ from enum import Enum
 from typing import Final
 
 from supvisors.config.settings import Settings
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 
 HEX_DIGITS: Final = 12
 #: The settings that must be equal on all agents of a cluster.

@@ -15,7 +15,7 @@ from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError
 from supvisors.config.reading import SectionReader
 from supvisors.config.table import BOOLEAN, Option, OptionKind, integer_kind, path_kind, read_names
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AlarmState,
     ApplicationState,

@@ -23,7 +23,7 @@ from supvisors.config.locate import Where
 from supvisors.config.problem import ConfigError, ConfigProblem
 from supvisors.config.reading import SectionReader
 from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
-from supvisors.model import (
+from supvisors.domain.model import (
     DIRECTORS_MAX,
     ConciliationStrategy,
     ExtraArgs,

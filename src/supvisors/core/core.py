@@ -107,8 +107,8 @@ from supvisors.core.view import (
     SlotStatus,
     Statuses,
 )
-from supvisors.model import AddressStatus, Topology
-from supvisors.runs import Run
+from supvisors.domain.model import AddressStatus, Topology
+from supvisors.domain.runs import Run
 
 #: Time between two publications of the unchanged status of an address.
 ADDRESS_REFRESH_S: Final = 5.0

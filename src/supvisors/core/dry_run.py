@@ -32,14 +32,14 @@ from supvisors.core.reconciler.requires import entries_of, requirements_of, reso
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import CauseKind
 from supvisors.core.view import ClusterView
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     AddressState,
     ConciliationStrategy,
     HealthState,
     namespec,
 )
-from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
+from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
 SnapshotSource = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]

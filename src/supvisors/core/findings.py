@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import NamedTuple
 
-from supvisors.model import HealthLevel
+from supvisors.domain.model import HealthLevel
 
 
 class ProblemCause(StrEnum):

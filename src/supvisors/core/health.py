@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.findings import Action, Finding, ProblemCause
 from supvisors.core.view import ClusterView
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AlarmState,
     AlarmStatus,
@@ -24,7 +24,7 @@ from supvisors.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.patterns import OWN_GROUPS
+from supvisors.domain.patterns import OWN_GROUPS
 
 #: Further problems are combined into one.
 PROBLEMS_MAX: Final = 50

@@ -37,8 +37,8 @@ from supvisors.core.records import (
     Machine,
     RulesRecord,
 )
-from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
-from supvisors.runs import ProgramReport
+from supvisors.domain.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
+from supvisors.domain.runs import ProgramReport
 
 
 @dataclass(frozen=True, slots=True)

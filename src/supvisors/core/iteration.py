@@ -16,7 +16,7 @@ from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.report import SelfReport
 from supvisors.core.shared import Shared
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: How long a new agent waits for other hosts and a master before it shows the last known states.
 #: It is independent of `synchro_timeout`, which can be an hour, and covers the default of that.

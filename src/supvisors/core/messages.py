@@ -15,7 +15,7 @@ from supvisors.core.records import (
     RulesRecord,
     TableRecord,
 )
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
     ExitFacts,
@@ -26,7 +26,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.runs import RunCommand
+from supvisors.domain.runs import RunCommand
 
 
 @dataclass(frozen=True, slots=True)

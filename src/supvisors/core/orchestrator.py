@@ -54,7 +54,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember
 from supvisors.core.state.process import Process
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_SHUTDOWN,
     ConciliationStrategy,
     ExtraArgs,

@@ -25,8 +25,8 @@ from supvisors.core.messages import (
     Version,
 )
 from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
-from supvisors.model import Body, ProcessFacts
-from supvisors.runs import Instructions, RunCommand
+from supvisors.domain.model import Body, ProcessFacts
+from supvisors.domain.runs import Instructions, RunCommand
 
 LogValue = str | int | float | bool | None
 

@@ -26,7 +26,7 @@ from supvisors.core.records import (
     RulesRecord,
     TableRecord,
 )
-from supvisors.runs import ProgramReport, Run, RunCommand
+from supvisors.domain.runs import ProgramReport, Run, RunCommand
 
 #: The tolerated clock difference between hosts: a day for counters, a century for timestamps.
 DAY_NS: Final = 86_400 * NS_PER_S

@@ -25,7 +25,7 @@ from supvisors.core.state.application_table import (
 )
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import ApplicationState, ApplicationStatus, ProcessFacts
+from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessFacts
 
 #: Most processes have identical facts. Sharing one instance saves memory wherever statuses are
 #: stored.

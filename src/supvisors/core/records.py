@@ -14,7 +14,7 @@ from dataclasses import MISSING, dataclass, field, fields, is_dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from supvisors.runs import ACTIVE_PHASES, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 
 class CauseKind(StrEnum):
@@ -233,7 +233,7 @@ def _later(one: Cause, other: Cause) -> Cause:
 class RunRecord:
     """The master's record of one run, which is one execution of a program on one host.
 
-    See `supvisors.runs.Run` for the shared fields.
+    See `supvisors.domain.runs.Run` for the shared fields.
 
     Attributes:
         generation: the latest generation that this run satisfies.

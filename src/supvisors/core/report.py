@@ -19,7 +19,7 @@ from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, Addres
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import in_order, reports_on
 from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
-from supvisors.model import AddressState, AddressStatus, HealthLevel
+from supvisors.domain.model import AddressState, AddressStatus, HealthLevel
 
 #: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
 #: fetches another page.

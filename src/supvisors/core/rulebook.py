@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
 from supvisors.core.records import RulesRecord
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.domain.model import ApplicationRule, ProcessRule
 
 _NO_APPLICATION_RULE: Final = ApplicationRule()
 _NO_PROCESS_RULE: Final = ProcessRule()

@@ -10,7 +10,7 @@ from supvisors.core.findings import Finding
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     ApplicationRule,
     ApplicationStatus,

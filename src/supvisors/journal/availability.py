@@ -17,9 +17,9 @@ from typing import Annotated, Final, NamedTuple
 import msgspec
 
 from supvisors.core.outputs import EventOutput, Publish, PublishRemoval
+from supvisors.domain.model import ApplicationState, ApplicationStatus, HealthLevel
 from supvisors.journal.journal import Journal
 from supvisors.journal.records import AVAILABILITY_WINDOW_MS
-from supvisors.model import ApplicationState, ApplicationStatus, HealthLevel
 
 PERIOD_MS: Final = 1_800_000
 #: How often the current period is stored. A killed agent has no data for the time since then.

@@ -12,8 +12,8 @@ from typing import Final
 
 from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.outputs import Publish
+from supvisors.domain.model import ProcessEvent
 from supvisors.journal import Journal
-from supvisors.model import ProcessEvent
 from supvisors.wire.dialect2 import RecordMessage
 from supvisors.wire.dialect2_decode import decode_records
 from supvisors.wire.requests import NUMBER_MAX

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.outputs import LogEntry, LogValue
+from supvisors.domain.model import AddressState, ProcessState
 from supvisors.journal import HistoryEntry, Journal
 from supvisors.journal.records import PROCESS_KIND, BoundedHistory
-from supvisors.model import AddressState, ProcessState
 
 NS_PER_MS: Final = 1_000_000
 #: Maximum length of each text in an entry, in characters, because some values come from peers.

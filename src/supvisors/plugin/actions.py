@@ -15,6 +15,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
+from supvisors.domain.runs import CheckOutcome, RunCommand
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.config_hook import (
     check_command,
@@ -25,7 +26,6 @@ from supvisors.plugin.config_hook import (
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runs import CheckOutcome, RunCommand
 from supvisors.shared.run_json import command_from_json, execution_from_json
 
 #: The maximum number of bytes that one request reads from a log.

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from supervisor.states import ProcessStates, SupervisorStates
 
-# `supvisors.model` defines the same constants, and a test compares them.
+# `supvisors.domain.model` defines the same constants, and a test compares them.
 BY_AUTOSTART = "supervisord: autostart"
 BY_AUTORESTART = "supervisord: autorestart"
 BY_SHUTDOWN = "supervisord: shutdown"

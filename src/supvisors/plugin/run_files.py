@@ -24,8 +24,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, Final, NoReturn, TypeVar
 
+from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.plugin.guard import Guard
-from supvisors.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.shared.files import read_whole
 from supvisors.shared.run_json import instructions_from_json, report_to_json, run_from_json
 

@@ -17,8 +17,14 @@ from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from supvisors import wire
+from supvisors.domain.model import (
+    AddressStatus,
+    ApplicationStatus,
+    Body,
+    ProcessFacts,
+    ProcessStatus,
+)
 from supvisors.journal import Journal, PageRead
-from supvisors.model import AddressStatus, ApplicationStatus, Body, ProcessFacts, ProcessStatus
 from supvisors.publisher.port import ClientRequest, EventPort
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache

@@ -15,12 +15,12 @@ from typing import Final, Protocol
 from supvisors import wire
 from supvisors.core.messages import EventHistory, HistoryQuery
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.domain.model import AddressState, AddressStatus
 from supvisors.journal import Journal, PageRead
 from supvisors.journal.availability import Availability
 from supvisors.journal.pending_journal import PendingJournal
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
-from supvisors.model import AddressState, AddressStatus
 from supvisors.publisher import ClientAuth, EventPort, Port, Publisher
 from supvisors.publisher.held_statuses import HeldStatuses
 from supvisors.publisher.publisher import ReplaySource

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmState,
     AlarmStatus,

@@ -13,7 +13,7 @@ from typing import IO, Any, Final
 import msgspec
 
 from supvisors import wire
-from supvisors.model import ProcessEvent, ProcessFacts
+from supvisors.domain.model import ProcessEvent, ProcessFacts
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import check_facts
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished

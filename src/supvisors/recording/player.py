@@ -14,14 +14,14 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from supvisors.core.outputs import Publish
-from supvisors.journal import Journal, JournalLimits
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
     ProcessState,
     ProcessStatus,
 )
+from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.recording.format import RecordingEntry

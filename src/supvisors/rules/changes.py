@@ -6,11 +6,11 @@ import dataclasses
 from collections.abc import Iterator
 from enum import Enum
 
-from supvisors.model import ApplicationRule, ExtraArgs, ProcessRule
+from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule
+from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.table import size_text
-from supvisors.runs import hide_url_secrets
 
 _Rule = ApplicationRule | ProcessRule
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
-from supvisors.model import Check, CheckKind
+from supvisors.domain.model import Check, CheckKind
 from supvisors.rules.diagnostics import Diagnostics, join
 from supvisors.rules.table import ElementKind, integer
 

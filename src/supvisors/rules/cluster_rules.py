@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from typing import Final, Generic, TypeVar
 
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     Check,
     Distribution,
@@ -22,7 +22,7 @@ from supvisors.model import (
     application_index,
     is_label,
 )
-from supvisors.patterns import OWN_GROUPS, compile_pattern
+from supvisors.domain.patterns import OWN_GROUPS, compile_pattern
 from supvisors.rules.addresses import is_name
 
 HEX_DIGITS: Final = 12

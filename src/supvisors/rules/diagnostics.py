@@ -6,7 +6,7 @@ import difflib
 from collections.abc import Iterable
 
 from supvisors.config import ConfigProblem
-from supvisors.runs import hide_url_secrets
+from supvisors.domain.runs import hide_url_secrets
 
 
 class Line(int):

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from supvisors.config import ConfigProblem
-from supvisors.formula import parse_formula
-from supvisors.model import NO_INDEX, is_label
-from supvisors.patterns import compile_pattern
+from supvisors.domain.formula import parse_formula
+from supvisors.domain.model import NO_INDEX, is_label
+from supvisors.domain.patterns import compile_pattern
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
 from supvisors.rules.diagnostics import Diagnostics, in_file_order, join, name_hint
 

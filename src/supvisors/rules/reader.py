@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from supvisors import patterns
-from supvisors.model import SELECTORS, Addresses, CheckKind
+from supvisors.domain import patterns
+from supvisors.domain.model import SELECTORS, Addresses, CheckKind
 from supvisors.rules.addresses import cycles, expand, is_name, normalize
 from supvisors.rules.checks import CHECK_ELEMENTS, read_check
 from supvisors.rules.diagnostics import Diagnostics, file_of, join, name_hint

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from supvisors.model import ALL_ADDRESSES, ApplicationRule, Distribution, ProcessRule
+from supvisors.domain.model import ALL_ADDRESSES, ApplicationRule, Distribution, ProcessRule
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.dependencies import check_dependencies
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from supvisors.formula import parse_formula
-from supvisors.model import (
+from supvisors.domain.formula import parse_formula
+from supvisors.domain.model import (
     SELECTORS,
     Distribution,
     ExtraArgs,
@@ -20,8 +20,8 @@ from supvisors.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
-from supvisors.patterns import PatternError, compile_pattern
-from supvisors.runs import SELF_FENCE_MAX_S
+from supvisors.domain.patterns import PatternError, compile_pattern
+from supvisors.domain.runs import SELF_FENCE_MAX_S
 
 #: Maximum size of a rules file, far more than any cluster needs.
 BYTES_MAX: Final = 1024 * 1024

@@ -11,7 +11,7 @@ from typing import Final
 
 from supvisors.config import Settings
 from supvisors.config.settings import default_quorum
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from supvisors.rules.cluster_rules import ClusterRules
 from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint

@@ -18,7 +18,7 @@ import signal
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from supvisors.runs import HealthState, Run
+from supvisors.domain.runs import HealthState, Run
 from supvisors.shared.files import read_whole
 from supvisors.shared.run_json import run_from_json
 

@@ -1,12 +1,12 @@
-"""Converts the values of `supvisors.runs` to and from JSON, with the standard library only."""
+"""Converts the values of `supvisors.domain.runs` to and from JSON, with the standard library only."""
 
 from __future__ import annotations
 
 from dataclasses import fields
 from typing import Any, Final, TypeVar
 
-from supvisors.patterns import compile_pattern
-from supvisors.runs import (
+from supvisors.domain.patterns import compile_pattern
+from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     ExecutionId,
     HealthState,

@@ -18,8 +18,8 @@ from enum import Enum, auto
 from itertools import filterfalse, islice
 from typing import Any, Final, Literal
 
-from supvisors.patterns import OWN_GROUPS, Pattern, compile_pattern
-from supvisors.runs import (
+from supvisors.domain.patterns import OWN_GROUPS, Pattern, compile_pattern
+from supvisors.domain.runs import (
     ACTIVE_PHASES,
     HOST_FAILURES_MAX,
     PROGRAMS_MAX,

@@ -28,7 +28,7 @@ from supvisors.core.records import (
     DirectorRecord,
     RulesRecord,
 )
-from supvisors.runs import Instructions
+from supvisors.domain.runs import Instructions
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import (
     ABSENCES,

@@ -21,7 +21,7 @@ from supvisors import __version__
 from supvisors.api.control_socket import ClusterSummary, ControlRequest
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
-from supvisors.model import Body
+from supvisors.domain.model import Body
 from supvisors.storage.tokens import TokenStore
 from supvisors.system.log import Log
 from supvisors.system.retry import Retry

@@ -12,7 +12,7 @@ from typing import Annotated, Any, Final, get_origin
 
 import msgspec
 
-from supvisors.model import Body
+from supvisors.domain.model import Body
 from supvisors.wire.errors import Reason, WireError
 from supvisors.wire.schema import HEADERS, TABLE, SchemaRow
 

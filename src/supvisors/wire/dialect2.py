@@ -10,7 +10,7 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from supvisors.model import Body, ProcessEvent, ProcessFacts
+from supvisors.domain.model import Body, ProcessEvent, ProcessFacts
 from supvisors.wire import dialect1
 from supvisors.wire.requests import HEARTBEAT_TOPIC, NUMBER_MAX, PAGE_RECORDS_MAX, REMOVED, TOPICS
 

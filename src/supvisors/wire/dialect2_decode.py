@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from supvisors.model import Body, ProcessFacts
+from supvisors.domain.model import Body, ProcessFacts
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
 from supvisors.wire import dialect1
 from supvisors.wire.dialect2 import (

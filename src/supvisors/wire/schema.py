@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final, Self
 
 import msgspec
 
-from supvisors.model import (
+from supvisors.domain.model import (
     PID_STATES,
     AddressState,
     AddressStatus,

@@ -10,7 +10,7 @@ from supvisors.core import ClusterView
 from supvisors.core.reconciler.model import Cluster
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.view import ProcessExplanation
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,

@@ -19,7 +19,7 @@ from supvisors.core import ClusterView
 from supvisors.core.inputs import SetAbsence, SetFence
 from supvisors.core.messages import Absence, Fence
 from supvisors.core.view import Intent, PlanStatus
-from supvisors.model import AddressState, AddressStatus
+from supvisors.domain.model import AddressState, AddressStatus
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.wire import body_as_dict
 from tests.agent.handlers.contexts import (

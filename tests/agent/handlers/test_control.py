@@ -18,7 +18,7 @@ from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQue
 from supvisors.core.messages import Request
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent, PlanStatus
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,
     ExtraArgs,

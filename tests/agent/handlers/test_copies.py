@@ -10,7 +10,13 @@ import pytest
 from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
-from supvisors.model import BY_SURVIVAL, DEFAULT_TIMING, PRESENT_STATES, ProcessInfo, ProcessState
+from supvisors.domain.model import (
+    BY_SURVIVAL,
+    DEFAULT_TIMING,
+    PRESENT_STATES,
+    ProcessInfo,
+    ProcessState,
+)
 from supvisors.rules import parse_rules
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, context_for
 

@@ -12,7 +12,7 @@ from supvisors.agent.handlers import CommandRejectedError, perform
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
 from supvisors.core.view import Intent, ProcessExplanation, SlotStatus
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     ApplicationRule,
     Check,

@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.agent.handlers import CommandContext, perform
 from supvisors.core.rulebook import NO_RULES
-from supvisors.model import ApplicationRule, ProcessRule
+from supvisors.domain.model import ApplicationRule, ProcessRule
 from tests.agent.handlers.contexts import STRATEGIES
 from tests.core.managed import ManagedCluster
 

@@ -23,8 +23,7 @@ from supvisors.core.messages import Checkpoint
 from supvisors.core.outputs import EventOutput, EventsBegin, Publish
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.view import ReachableDirector
-from supvisors.journal import Journal, JournalLimits, PageRead
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationState,
@@ -33,6 +32,7 @@ from supvisors.model import (
     ProcessState,
     SupvisorsState,
 )
+from supvisors.journal import Journal, JournalLimits, PageRead
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.clock import wall_clock_ms

@@ -13,7 +13,7 @@ from supvisors.core.cluster.absences import CLUSTER_SHUTDOWN_NS, Absences
 from supvisors.core.inputs import AgentLeaving, SetAbsence, Started
 from supvisors.core.messages import Absence
 from supvisors.core.outputs import PersistAbsences, SendHeartbeat
-from supvisors.model import AddressState as A
+from supvisors.domain.model import AddressState as A
 from tests.core.stage import LOCAL, Stage, of, reasons, shared_of, stage
 from tests.core.taps import tap
 

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.outputs import AppendRecord, PersistDesiredState
 from supvisors.core.records import NO_CAUSE, RULES
-from supvisors.model import ExtraArgs
+from supvisors.domain.model import ExtraArgs
 from tests.core.desired import EACH, ON_REQUEST, UNMANAGED, WEB, Parts, command
 from tests.core.stage import of
 

@@ -22,8 +22,8 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outputs import FetchStream, RunLocal, SendCall, SendCallResult
 from supvisors.core.records import Cause, DesiredState
-from supvisors.model import ProcessEvent
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessEvent
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 from supvisors.core.inputs import ProbeReport
 from supvisors.core.messages import AbsentPeer, HostLost, Vote
 from supvisors.core.outputs import AppendRecord
-from supvisors.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
-from supvisors.model import AddressState as A
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import AddressState as A
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL, of
 

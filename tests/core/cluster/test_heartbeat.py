@@ -6,7 +6,7 @@ from supvisors.core.cluster.heartbeat import SPACING_S, HeartbeatSender
 from supvisors.core.messages import Heartbeat
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 from tests.core.stage import of
 
 

@@ -9,8 +9,8 @@ from supvisors.core.inputs import ProbeReport
 from supvisors.core.messages import HostLost, HostRecovered, HostSets, Vote
 from supvisors.core.outputs import AppendRecord, LogEntry, MonitorProbes, ProbeTarget, Publish
 from supvisors.core.state.process import LostHostState
-from supvisors.model import ProcessState as S
-from supvisors.model import ProcessStatus
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.model import ProcessStatus
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import tap
 

@@ -9,7 +9,7 @@ import pytest
 from supvisors.core import Core, PeerLimits
 from supvisors.core.messages import Vote
 from supvisors.core.outputs import Output, Publish, SendHeartbeat
-from supvisors.model import SupvisorsState, SupvisorsStatus
+from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 from tests.core.stage import LOCAL, Stage, of, stage
 from tests.core.taps import tap
 

@@ -17,7 +17,7 @@ from supvisors.core.outputs import (
     SendHeartbeat,
     WriteLease,
 )
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from tests.core.roles import Key, director
 from tests.core.stage import LOCAL, of, shared_of
 

@@ -10,8 +10,8 @@ from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.inputs import ProbeReport
 from supvisors.core.messages import AbsentPeer, Fence, HostLost, Vote
 from supvisors.core.outputs import AppendRecord, MonitorProbes, ProbeTarget, SendHeartbeat
-from supvisors.model import AddressState as A
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import AddressState as A
+from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import tap
 

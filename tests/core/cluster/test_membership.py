@@ -18,8 +18,8 @@ from supvisors.core.outputs import (
     RestoreLink,
     SendHeartbeat,
 )
-from supvisors.model import AddressState
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import AddressState
+from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, Stage, changed, of, published, reasons, stage
 
 FENCED = Fence("beta", 0, True, LOCAL)

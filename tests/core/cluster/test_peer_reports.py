@@ -9,7 +9,7 @@ import pytest
 from supvisors.core.inputs import SetAbsence
 from supvisors.core.messages import Digests, Heartbeat, PeerSets
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.model import AddressState as A
+from supvisors.domain.model import AddressState as A
 from tests.core.stage import LOCAL, Stage, of, stage
 
 OURS = Digests("list", "options", options=("tick_period = 1",))

@@ -18,7 +18,7 @@ from supvisors.core.inputs import CallReceived
 from supvisors.core.messages import Call, CallResult, Vote
 from supvisors.core.outputs import Output, RunLocal, SendCall, SendCallResult, SendHeartbeat
 from supvisors.core.state.address import Address
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 from tests.core.stage import of, shared_of, stage
 
 BETA = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")

@@ -9,7 +9,7 @@ from supvisors.core.inputs import RecoverQuorum, RemovalReported, SetFence
 from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD
 from supvisors.core.outputs import CutLink, RosterChanged, RunLocal
-from supvisors.model import ProcessState
+from supvisors.domain.model import ProcessState
 from tests.core.linked import LinkedCluster
 from tests.core.stage import of
 

@@ -39,7 +39,7 @@ from supvisors.core.outputs import (
     WriteLease,
 )
 from supvisors.core.records import Cause, DesiredState
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     ApplicationRule,
     ProcessInfo,

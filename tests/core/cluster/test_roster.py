@@ -28,7 +28,7 @@ from supvisors.core.outputs import (
     RunLocal,
     WriteLease,
 )
-from supvisors.model import ExtraArgs, ProcessState, SupvisorsState, Topology
+from supvisors.domain.model import ExtraArgs, ProcessState, SupvisorsState, Topology
 from tests.core.linked import LinkedCluster, entry
 from tests.core.roles import Key
 from tests.core.stage import of

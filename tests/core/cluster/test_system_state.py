@@ -14,7 +14,7 @@ from supvisors.core.cluster.system_state import (
     shortest_path,
 )
 from supvisors.core.outbox import Outbox
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 
 MOVES = {
     ("INITIALIZATION", "ASSEMBLED"): "DEPLOYMENT",

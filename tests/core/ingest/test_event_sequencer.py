@@ -10,8 +10,8 @@ from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S,
 from supvisors.core.inputs import HistoryReceived, Started
 from supvisors.core.messages import EventHistory, PublishedEvent
 from supvisors.core.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
-from supvisors.model import BY_AUTOSTART, AddressState, ProcessEvent, ProcessInfo
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_AUTOSTART, AddressState, ProcessEvent, ProcessInfo
+from supvisors.domain.model import ProcessState as S
 from tests.core.stage import Stage, changed, of, stage
 
 

@@ -10,9 +10,9 @@ from supvisors.core.inputs import NatsLink, Started
 from supvisors.core.messages import HostLost, HostSets, PeerSets
 from supvisors.core.outputs import AppendRecord, FetchStream, SendHeartbeat
 from supvisors.core.report import PAGE_HOSTS
-from supvisors.model import AddressState as A
-from supvisors.model import ProcessState as S
-from supvisors.model import Topology
+from supvisors.domain.model import AddressState as A
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.model import Topology
 from tests.core.stage import LOCAL, Stage, changed, of, published, stage
 from tests.core.taps import tap
 

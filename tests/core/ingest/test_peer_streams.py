@@ -18,8 +18,8 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import HistoryQuery, HostLost
 from supvisors.core.outputs import AppendRecord, FetchHistory, FetchStream, Output, Publish
 from supvisors.core.records import Cause, DesiredState
-from supvisors.model import ProcessEvent
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessEvent
+from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, changed, of, stage
 from tests.core.taps import tap
 

@@ -9,7 +9,12 @@ import pytest
 from supvisors.core.inputs import MasterRequest, Started
 from supvisors.core.messages import Backup, Fence, Request, RosterEntry
 from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
-from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
+from supvisors.domain.model import (
+    ApplicationRule,
+    ProcessRule,
+    ProcessState,
+    RunningFailureStrategy,
+)
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
 

@@ -15,7 +15,7 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import CallResult, Request
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.outputs import CompleteRequest, Output, RunLocal, SendCall
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import Tap

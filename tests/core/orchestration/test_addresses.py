@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, RunningFailureStrategy
-from supvisors.runs import Origin
+from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule, RunningFailureStrategy
+from supvisors.domain.runs import Origin
 from tests.core.desired import Parts
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, S

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from supvisors.core.messages import ClusterStop, Vote
 from supvisors.core.records import Cause, CauseKind
-from supvisors.model import ProcessRule, SupvisorsState
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessRule, SupvisorsState
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 

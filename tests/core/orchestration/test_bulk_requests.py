@@ -8,7 +8,7 @@ from supvisors.core.dry_run import try_request
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.outputs import CompleteRequest
-from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule
+from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, S
 

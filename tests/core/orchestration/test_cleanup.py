@@ -8,9 +8,9 @@ from supvisors.core.inputs import ReportsChanged
 from supvisors.core.orchestration.cleanup import MISSING_S, PERIOD_S
 from supvisors.core.records import Key
 from supvisors.core.replication import replica
-from supvisors.model import ProcessInfo, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
-from supvisors.runs import ProgramReport
+from supvisors.domain.model import ProcessInfo, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import ProgramReport
 from tests.core.executing import ExecutingCluster
 
 HOSTS = ("alpha", "beta", "gamma")

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.messages import RequestAction
-from supvisors.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 

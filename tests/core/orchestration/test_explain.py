@@ -18,8 +18,8 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.dump import read_dump
-from supvisors.model import ProcessRule, RunningFailureStrategy
 from tests.golden.steps import STEPS_MAX, step
 
 CASES = Path(__file__).parents[2] / "golden" / "cases"

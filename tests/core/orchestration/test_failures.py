@@ -8,8 +8,8 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.model import ConciliationStrategy, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ConciliationStrategy, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 

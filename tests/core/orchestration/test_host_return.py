@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     BY_SHUTDOWN,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 

@@ -9,7 +9,7 @@ from supvisors.core.inputs import MasterRequest, ReportsChanged
 from supvisors.core.messages import Request
 from supvisors.core.outputs import InstructPlugin
 from supvisors.core.records import Assignment, DesiredState, slot_key
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,
     ConciliationStrategy,
@@ -19,8 +19,8 @@ from supvisors.model import (
     SupvisorsState,
     Timing,
 )
-from supvisors.model import ProcessState as S
-from supvisors.runs import ACTIVE_PHASES, CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import ACTIVE_PHASES, CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run
 from tests.core.executing import ExecutingCluster
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster

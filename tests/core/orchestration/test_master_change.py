@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.outputs import CompleteRequest
-from supvisors.model import ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.executing import ExecutingCluster
 
 LOAD = "shop:load"

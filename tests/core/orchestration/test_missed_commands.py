@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, ProcessRule
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, ProcessRule
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 

@@ -8,8 +8,8 @@ import pytest
 
 from supvisors.core.inputs import AgentLeaving, ProbeReport, SupervisordDied
 from supvisors.core.outputs import AppendRecord, RunLocal, SendHeartbeat
-from supvisors.model import AddressState, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import AddressState, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL, of, stage
 

@@ -11,7 +11,7 @@ from supvisors.core.dry_run import try_loss, try_request
 from supvisors.core.inputs import MasterRequest, Started
 from supvisors.core.messages import Request, RosterEntry
 from supvisors.core.records import ClusterRecord
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,
     Distribution,
@@ -19,7 +19,7 @@ from supvisors.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 
 DB = "shop:db"

@@ -8,14 +8,14 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.cluster.diagnosis import format_duration
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 

@@ -10,9 +10,9 @@ from supvisors.core.dry_run import try_request
 from supvisors.core.inputs import DirectCommand
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.reconciler.status import START_TIMEOUT_S
-from supvisors.model import Check, CheckKind, ProcessRule
-from supvisors.model import ProcessState as S
-from supvisors.runs import CheckOutcome
+from supvisors.domain.model import Check, CheckKind, ProcessRule
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import CheckOutcome
 from tests.core.executing import ExecutingCluster
 
 CHECK = Check(CheckKind.TCP, "127.0.0.1:5432")

@@ -13,8 +13,13 @@ import pytest
 from supvisors.core.dry_run import DryRunOutcome, try_loss
 from supvisors.core.messages import RequestAction
 from supvisors.core.outputs import LogEntry
-from supvisors.model import ApplicationRule, Distribution, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import (
+    ApplicationRule,
+    Distribution,
+    ProcessRule,
+    RunningFailureStrategy,
+)
+from supvisors.domain.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
 from tests.core.stage import of

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.inputs import SetFence
 from supvisors.core.outputs import CompleteRequest
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_AUTOSTART,
     BY_COMMAND,
     BY_SHUTDOWN,
@@ -16,8 +16,8 @@ from supvisors.model import (
     ProcessRule,
     StartingFailureStrategy,
 )
-from supvisors.model import ProcessState as S
-from supvisors.model import RunningFailureStrategy as F
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.model import RunningFailureStrategy as F
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 

@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.core.messages import RequestAction
 from supvisors.core.outputs import CompleteRequest, SendCall
-from supvisors.model import ApplicationState, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ApplicationState, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 

@@ -9,14 +9,14 @@ import pytest
 from supvisors.core.dry_run import try_loss, try_request
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.reconciler.model import State
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     Check,
     CheckKind,
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.executing import ExecutingCluster
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.outputs import Publish, SendCall
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_AUTORESTART,
     BY_COMMAND,
     ApplicationRule,
@@ -18,7 +18,7 @@ from supvisors.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.view import IntentState
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     BY_RELOAD,
     ApplicationRule,
@@ -16,7 +16,7 @@ from supvisors.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 from tests.core.taps import bodies

@@ -10,8 +10,7 @@ from supvisors.core.outputs import LogEntry
 from supvisors.core.reconciler.model import State
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.core.view import PlanStatus
-from supvisors.dump import Dump, read_dump, write_dump
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,
     ApplicationStatus,
@@ -21,7 +20,8 @@ from supvisors.model import (
     ProcessStatus,
     RunningFailureStrategy,
 )
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import ProcessState as S
+from supvisors.dump import Dump, read_dump, write_dump
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 from tests.core.taps import Tap, bodies

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.inputs import TableMessageReceived
-from supvisors.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.stage import acknowledgements
 

@@ -9,7 +9,7 @@ import pytest
 from supvisors.core.inputs import GroupRemoved, ProcessListLoaded
 from supvisors.core.state.address import Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
-from supvisors.model import AddressState, AddressStatus
+from supvisors.domain.model import AddressState, AddressStatus
 
 #: Trigger -> states that it changes, and the one that they become.
 MOVES = {

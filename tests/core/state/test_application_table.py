@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.state.application_table import ApplicationTable, is_missing, share_of
-from supvisors.model import ApplicationState, ApplicationStatus, ProcessRule, ProcessState
-from supvisors.model import ProcessStatus as Status
+from supvisors.domain.model import ApplicationState, ApplicationStatus, ProcessRule, ProcessState
+from supvisors.domain.model import ProcessStatus as Status
 
 OPTIONAL = ProcessRule()
 REQUIRED = ProcessRule(required=True, start_sequence=1)

@@ -7,8 +7,8 @@ import pytest
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import TRANSITIONS_MAX, remember, why
 from supvisors.core.state.process import Process
-from supvisors.model import BY_COMMAND, ExitFacts, ProcessInfo
-from supvisors.model import ProcessState as S
+from supvisors.domain.model import BY_COMMAND, ExitFacts, ProcessInfo
+from supvisors.domain.model import ProcessState as S
 
 ALPHA = Address("alpha", 0)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Override, Process
-from supvisors.model import ProcessInfo, ProcessState
+from supvisors.domain.model import ProcessInfo, ProcessState
 
 
 def test_newer_process_event_immediately_replaces_a_fatal_state_set_by_the_master() -> None:

@@ -7,8 +7,8 @@ from dataclasses import replace
 from supvisors.core.inputs import TapRecord
 from supvisors.core.state.address import Address
 from supvisors.core.state.reports import Reports
-from supvisors.model import ProcessState
-from supvisors.runs import RunCommand
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import RunCommand
 from tests.core.taps import Tap, as_received, started, tap
 
 

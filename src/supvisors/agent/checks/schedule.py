@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from supvisors.runs import CheckOutcome
+from supvisors.domain.runs import CheckOutcome
 
 #: How often `PauseDetector.observe` must be called.
 OBSERVE_PERIOD_S: Final = 0.25

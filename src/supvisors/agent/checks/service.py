@@ -20,7 +20,7 @@ from supvisors.core.inputs import (
     ProcessListLoaded,
     ReportsChanged,
 )
-from supvisors.runs import Instructions
+from supvisors.domain.runs import Instructions
 from supvisors.system.log import Log
 
 #: Further warnings are only logged, because warnings are part of every heartbeat.

@@ -14,7 +14,7 @@ from supvisors.agent.handlers.context import (
 from supvisors.core import ClusterView
 from supvisors.core.inputs import MasterRequest, RecoverQuorum, RemoteQuery, SetAbsence, SetFence
 from supvisors.core.messages import Request
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: Supervisor's log levels by name and by number, and the agent's level for each.
 _LOG_LEVELS: Final = {

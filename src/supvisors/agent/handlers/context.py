@@ -23,9 +23,9 @@ from supvisors.core.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
+from supvisors.domain.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
-from supvisors.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 
 #: The names of the cluster's processes, by application.
 ProcessNames = Mapping[str, Sequence[str]]

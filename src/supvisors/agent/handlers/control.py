@@ -18,14 +18,14 @@ from supvisors.core import rejections
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestAction
 from supvisors.core.reconciler.model import Reason
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     ConciliationStrategy,
     ExtraArgs,
     ProcessStatus,
     StartingStrategy,
 )
-from supvisors.patterns import PatternError, compile_pattern
+from supvisors.domain.patterns import PatternError, compile_pattern
 
 #: The programs that the plugin adds.
 AGENT: Final = "supvisors:supvisors"

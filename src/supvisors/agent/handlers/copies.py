@@ -14,7 +14,13 @@ from supvisors.api.results import CopiesBody, CopyBody, CopyCountsBody
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, ClusterView, replica_name
-from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState, process_index
+from supvisors.domain.model import (
+    BY_SURVIVAL,
+    PRESENT_STATES,
+    AddressState,
+    ProcessState,
+    process_index,
+)
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.
 LISTED_MAX: Final = 5

@@ -15,7 +15,7 @@ from supvisors.agent.handlers.rules_info import of_application, of_process
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
-from supvisors.model import ExitFacts, HealthState, Transition
+from supvisors.domain.model import ExitFacts, HealthState, Transition
 
 _NO_EXIT = ExitFacts()
 

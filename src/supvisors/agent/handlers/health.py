@@ -14,7 +14,7 @@ from supvisors.core.health import (
     group_problems,
     other_problems,
 )
-from supvisors.model import HealthLevel
+from supvisors.domain.model import HealthLevel
 
 
 def health_fields(view: ClusterView) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from supvisors.agent.handlers.context import CommandContext, CommandRejectedErro
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.view import Intent, IntentState
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
     ProcessStatus,

@@ -22,7 +22,7 @@ from supvisors.core import ClusterView
 from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, PlanStatus
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     ConciliationStrategy,
     ExitFacts,

@@ -15,7 +15,7 @@ from supvisors.api.results import RemovalBody
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: A request must fit into one message to the master.
 NAMES_LENGTH_MAX: Final = 30_000

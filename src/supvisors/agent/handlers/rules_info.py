@@ -11,10 +11,10 @@ from dataclasses import replace
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
 from supvisors.api.results import NO_LIMIT
-from supvisors.model import ApplicationRule, Check, ProcessRule, ProcessStatus
+from supvisors.domain.model import ApplicationRule, Check, ProcessRule, ProcessStatus
+from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import attributes_of
 from supvisors.rules.table import size_text
-from supvisors.runs import hide_url_secrets
 
 
 def application_rules(context: CommandContext, name: str) -> object:

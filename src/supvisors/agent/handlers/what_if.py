@@ -19,8 +19,8 @@ from supvisors.agent.handlers.context import (
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.domain.model import AddressState
 from supvisors.dump import Dump, write_dump
-from supvisors.model import AddressState
 
 
 def plan_start(context: CommandContext, name: str, strategy: str | int) -> Computation:

@@ -37,8 +37,8 @@ from supvisors.bus import ResponseCallback
 from supvisors.core.messages import EventHistory
 from supvisors.core.outputs import EventOutput
 from supvisors.core.view import ReachableDirector
+from supvisors.domain.model import SupvisorsState
 from supvisors.journal import PageRead
-from supvisors.model import SupvisorsState
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task

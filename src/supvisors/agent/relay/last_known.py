@@ -16,7 +16,7 @@ from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.application_table import Tally, has_exited_as_expected, share_of
 from supvisors.core.view import ClusterView
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     AddressState,
     AddressStatus,

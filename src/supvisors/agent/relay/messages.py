@@ -12,7 +12,7 @@ import msgspec
 
 from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,
     ApplicationStatus,

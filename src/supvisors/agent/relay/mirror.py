@@ -22,7 +22,7 @@ from supvisors.agent.relay.messages import FeedItem
 from supvisors.core.messages import LastKnown
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     ApplicationStatus,

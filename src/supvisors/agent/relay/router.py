@@ -28,11 +28,11 @@ from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
 from supvisors.core.messages import PublishedEvent
 from supvisors.core.outputs import EventOutput, EventsBegin, LogEntry, Publish
-from supvisors.journal.outbox import EventOutbox
-from supvisors.model import (
+from supvisors.domain.model import (
     PRESENT_STATES,
     ProcessEvent,
 )
+from supvisors.journal.outbox import EventOutbox
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import CHECKPOINTS, LAST_KNOWN

@@ -15,7 +15,7 @@ from supvisors.cli.remote.invoke import print_result, send_command
 from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_involves
 from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.tables import open_console, print_table, state_text
-from supvisors.model import ConciliationStrategy, namespec
+from supvisors.domain.model import ConciliationStrategy, namespec
 
 STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy if strategy != "USER"]
 CHOICES: Final = """\

@@ -33,7 +33,7 @@ from supvisors.cli.remote.targets import check_selection, connected, expand, is_
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
-from supvisors.model import StartingStrategy
+from supvisors.domain.model import StartingStrategy
 from supvisors.shared.plain_text import printable
 
 LOCAL: Final = StartingStrategy.LOCAL.name

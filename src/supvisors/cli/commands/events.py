@@ -54,7 +54,7 @@ from supvisors.client import Curve
 from supvisors.client.errors import CommandError
 from supvisors.client.event_filter import EventFilter, as_set
 from supvisors.config import EVENT_HOST
-from supvisors.model import Body
+from supvisors.domain.model import Body
 from supvisors.shared.plain_text import json_text
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS, WireError, body_as_dict, decode, header_of

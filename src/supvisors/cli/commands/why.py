@@ -26,7 +26,7 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
-from supvisors.model import namespec
+from supvisors.domain.model import namespec
 from supvisors.shared.plain_text import printable
 
 _LABEL_WIDTH: Final = len("restarts")

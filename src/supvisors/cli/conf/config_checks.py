@@ -21,7 +21,7 @@ from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.rpc import access
 

@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.cli.conf.places import problem_at
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, Settings
-from supvisors.model import (
+from supvisors.domain.model import (
     ALL_ADDRESSES,
     ProcessRule,
     RunningFailureStrategy,

@@ -11,7 +11,7 @@ from typing import Any, Final
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
-from supvisors.model import Check, CheckKind, namespec
+from supvisors.domain.model import Check, CheckKind, namespec
 from supvisors.plugin.config_hook import CHECK_PREFIX, check_command
 from supvisors.rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, join

@@ -29,7 +29,7 @@ from supvisors.cli.conf.daemon import find_daemon, paths_of
 from supvisors.cli.conf.interpreter_search import Interpreter
 from supvisors.client.supervisord import Server, server_of
 from supvisors.config.classic import ClassicContext
-from supvisors.model import namespec, process_index
+from supvisors.domain.model import namespec, process_index
 from supvisors.plugin.config_hook import (
     HTTP_SECTION,
     PROGRAM_SECTION,

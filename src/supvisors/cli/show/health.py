@@ -1,6 +1,6 @@
 """Formats the health of a process together with its state, as in `RUNNING (waiting)`.
 
-States are given by name, because `supvisors status` starts faster without `supvisors.model`.
+States are given by name, because `supvisors status` starts faster without `supvisors.domain.model`.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,
     ApplicationStatus,

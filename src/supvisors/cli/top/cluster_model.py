@@ -16,7 +16,7 @@ from supvisors.cli.top.agent_client import AgentClient
 from supvisors.cli.top.port_reader import LIVE, PortReader, now_s
 from supvisors.cli.top.text import natural_key
 from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     HealthStatus,
     ProcessState,

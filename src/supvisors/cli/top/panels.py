@@ -35,7 +35,7 @@ from supvisors.cli.top.text import (
 )
 from supvisors.cli.top.timeline import exit_text
 from supvisors.client.errors import CommandError
-from supvisors.model import ProcessFacts, ProcessState
+from supvisors.domain.model import ProcessFacts, ProcessState
 
 KEYS: Final = (
     ("g o, g h, g a", "Overview, Hosts, Applications"),

@@ -29,7 +29,7 @@ from supvisors.cli.top.text import (
     time_text,
 )
 from supvisors.cli.top.timeline import TimelineEntry, exit_text
-from supvisors.model import FAILED_HEALTH, ApplicationStatus, HealthLevel, ProcessFacts
+from supvisors.domain.model import FAILED_HEALTH, ApplicationStatus, HealthLevel, ProcessFacts
 
 Row = TypeVar("Row")
 #: The subject of a row: `host`, `application` or `process` with a name, or `text` with a message.

@@ -16,7 +16,7 @@ from typing import Final
 from supvisors.api.results import HistoryEntryBody
 from supvisors.cli.show.console import BAD, BUSY
 from supvisors.cli.top.text import Span, state_span
-from supvisors.model import ProcessFacts, ProcessState, namespec
+from supvisors.domain.model import ProcessFacts, ProcessState, namespec
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 
 ENTRIES_MAX: Final = 2_000

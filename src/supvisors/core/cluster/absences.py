@@ -19,7 +19,7 @@ from supvisors.core.outputs import PersistAbsences
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: Hosts that shut down within this time of each other count as one shutdown of the cluster.
 CLUSTER_SHUTDOWN_NS: Final = 600 * 1_000_000_000

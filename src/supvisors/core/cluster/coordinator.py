@@ -35,7 +35,7 @@ from supvisors.core.replication.streamed import StreamStore
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState, Topology
+from supvisors.domain.model import AddressState, Topology
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from supvisors.core.cluster.membership import Membership
 from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
-from supvisors.model import AddressState, HealthLevel
+from supvisors.domain.model import AddressState, HealthLevel
 
 #: How long the warning about a dropped message is shown.
 RECENT_S: Final = 60.0

@@ -27,7 +27,7 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import DIRECTORS_MAX
+from supvisors.domain.model import DIRECTORS_MAX
 
 #: The maximum number of hosts that one message names.
 NAMES_MAX: Final = 10

@@ -32,7 +32,7 @@ from supvisors.core.messages import (
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
 from supvisors.core.records import DesiredState, DirectorRecord
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 
 
 class Standing(Enum):

@@ -22,7 +22,7 @@ from supvisors.core.records import HostRecord, TableRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import AddressSet
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: The request argument that allows adding a host but not changing an existing one.
 ONLY_NEW: Final = "new"

@@ -14,7 +14,7 @@ from typing import Literal
 from supvisors.core.messages import Heartbeat
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 
 #: The minimum time between heartbeats in a cluster of at least `SMALL_CLUSTER_SIZE` hosts.
 SPACING_S = 0.1

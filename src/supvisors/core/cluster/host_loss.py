@@ -23,7 +23,7 @@ from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember_loss
 from supvisors.core.state.process import Process
-from supvisors.model import PRESENT_STATES, AddressState
+from supvisors.domain.model import PRESENT_STATES, AddressState
 
 #: The maximum number of processes in the log entry about a lost host.
 NAMES_MAX: Final = 20

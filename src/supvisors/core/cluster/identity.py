@@ -28,7 +28,7 @@ from supvisors.core.records import HostRecord, Machine
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 
 #: A claimant is a duplicate once the holder has been alive in this many ticks beside it. Fewer
 #: could be the last messages of a machine that has just been restarted.

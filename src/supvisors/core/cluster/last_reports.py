@@ -15,7 +15,7 @@ from supvisors.core.messages import HostLost
 from supvisors.core.outputs import PersistReports
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState, ProcessInfo
+from supvisors.domain.model import AddressState, ProcessInfo
 
 
 class LastReports:

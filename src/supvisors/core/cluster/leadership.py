@@ -18,7 +18,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import SETTLED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: When two masters meet: the ticks for counting their followers, and for deciding which one stays.
 COUNT_TICKS: Final = 1.2

@@ -20,7 +20,7 @@ from supvisors.core.records import Machine
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: The ticks without a heartbeat before probing starts, and the ticks allowed for the first
 #: response.

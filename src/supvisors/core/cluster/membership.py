@@ -34,7 +34,7 @@ from supvisors.core.state.address import (
     PeerReport,
 )
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: The longest grace period that a leave notice may request. Agents request 15 s.
 GRACE_S_MAX: Final = 60

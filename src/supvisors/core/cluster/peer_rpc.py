@@ -21,8 +21,8 @@ from supvisors.core.outputs import RunLocal, SendCall, SendCallResult, SendTable
 from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import AddressState
-from supvisors.runs import RunCommand
+from supvisors.domain.model import AddressState
+from supvisors.domain.runs import RunCommand
 
 #: How long a supervisord has to acknowledge a command.
 TIMEOUT_S: Final = 5

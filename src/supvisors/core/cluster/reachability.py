@@ -19,7 +19,7 @@ from supvisors.core.cluster.peer_reports import ReportIndex
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address, PeerReport
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 #: How long to trust a single peer that reaches a host, if another peer cannot reach it either. In
 #: that case two network links have failed, or the peer is wrong.

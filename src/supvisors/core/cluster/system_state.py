@@ -11,7 +11,7 @@ from typing import Final, Literal
 
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Publish
-from supvisors.model import SupvisorsState, SupvisorsStatus
+from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 
 
 class StateTrigger(Enum):

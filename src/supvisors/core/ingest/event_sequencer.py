@@ -23,8 +23,8 @@ from supvisors.core.outputs import EventGap, EventsBegin, FetchHistory, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState, ProcessEvent, ProcessFacts
-from supvisors.runs import Origin, Phase
+from supvisors.domain.model import AddressState, ProcessEvent, ProcessFacts
+from supvisors.domain.runs import Origin, Phase
 
 #: The timeout for a response, for which the peer has to read its disk.
 TIMEOUT_S: Final = 5.0

@@ -25,7 +25,7 @@ from supvisors.core.inputs import (
 from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import AddressTrigger
-from supvisors.runs import Run
+from supvisors.domain.runs import Run
 
 #: The number of recent records in a snapshot, from which a peer can replay the changes it missed.
 RECENT_MAX: Final = 200

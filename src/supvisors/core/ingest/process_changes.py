@@ -22,7 +22,7 @@ from supvisors.core.outputs import LogValue
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import (
+from supvisors.domain.model import (
     PID_STATES,
     ExitFacts,
     ProcessEvent,

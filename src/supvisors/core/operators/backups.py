@@ -38,8 +38,8 @@ from supvisors.core.records import (
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
-from supvisors.model import AddressState, RunningFailureStrategy, Topology
-from supvisors.runs import ACTIVE_PHASES, Phase, Run
+from supvisors.domain.model import AddressState, RunningFailureStrategy, Topology
+from supvisors.domain.runs import ACTIVE_PHASES, Phase, Run
 
 #: The argument of a request that restores only the hosts, their fences and their absences.
 HOSTS_ONLY: Final = "hosts"

@@ -18,8 +18,8 @@ from supvisors.core.orchestration import explain
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import FAILED_HEALTH, AddressState
-from supvisors.runs import Phase, Run
+from supvisors.domain.model import FAILED_HEALTH, AddressState
+from supvisors.domain.runs import Phase, Run
 
 
 @dataclass(slots=True)

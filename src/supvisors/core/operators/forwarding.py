@@ -33,7 +33,7 @@ from supvisors.core.outputs import CompleteRequest, RunLocal
 from supvisors.core.records import CauseKind, DesiredState, RulesRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import AddressState, ExtraArgs
+from supvisors.domain.model import AddressState, ExtraArgs
 
 #: How long a command waits for the running hosts to report the rules that it has stored.
 CONFIRM_RULES_S: Final = 5.0

@@ -16,8 +16,8 @@ from supvisors.core.reconciler.model import HostState
 from supvisors.core.records import Assignment
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import AddressState
-from supvisors.runs import Phase
+from supvisors.domain.model import AddressState
+from supvisors.domain.runs import Phase
 
 #: The argument of a request that is rejected unless all its hosts are dead.
 ONLY_DEAD: Final = "dead"

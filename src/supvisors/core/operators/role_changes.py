@@ -14,7 +14,7 @@ from typing import Final
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.messages import CallResult, Request
 from supvisors.core.shared import Shared
-from supvisors.model import SupvisorsState
+from supvisors.domain.model import SupvisorsState
 
 #: Long enough for the restart of an agent and a change of master.
 TIMEOUT_S: Final = 40.0

@@ -22,7 +22,7 @@ from supvisors.core.outputs import CompleteRequest
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.shared import Shared
-from supvisors.model import AddressState, HealthState
+from supvisors.domain.model import AddressState, HealthState
 
 #: How long an operator is kept waiting, and how long if there is no master all that time.
 LIMIT_S: Final = 600.0

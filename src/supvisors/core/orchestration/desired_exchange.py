@@ -20,8 +20,8 @@ from supvisors.core.records import Assignment, Cause, CauseKind, ClusterRecord, 
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import AddressState
-from supvisors.runs import Origin, Phase
+from supvisors.domain.model import AddressState
+from supvisors.domain.runs import Origin, Phase
 
 #: The estimated size of the records in one call, whose envelope may have 65,536 bytes.
 CALL_BYTES_MAX: Final = 40_000

@@ -27,7 +27,7 @@ from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, obstacle
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.core.records import Cause, CauseKind
-from supvisors.model import (
+from supvisors.domain.model import (
     BY_AUTOSTART,
     BY_COMMAND,
     NO_INDEX,
@@ -36,7 +36,7 @@ from supvisors.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.runs import Phase, Run, hide_url_secrets
+from supvisors.domain.runs import Phase, Run, hide_url_secrets
 
 #: A text names at most this many hosts.
 HOSTS_MAX: Final = 10

@@ -14,8 +14,8 @@ from supvisors.core.records import Assignment, HostRecord, RunRecord, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
-from supvisors.runs import Phase
+from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
+from supvisors.domain.runs import Phase
 
 #: How long a host may take to follow a new master before programs are placed without it.
 FOLLOW_TIMEOUT_S: Final = 3.0

@@ -42,8 +42,8 @@ from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
-from supvisors.model import ConciliationStrategy
-from supvisors.runs import Phase
+from supvisors.domain.model import ConciliationStrategy
+from supvisors.domain.runs import Phase
 
 #: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.
 SLOTS_PER_ITERATION: Final = 5_000

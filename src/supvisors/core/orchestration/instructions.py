@@ -23,8 +23,8 @@ from supvisors.core.records import Cause
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
-from supvisors.model import CheckKind, ProcessRule, RunningFailureStrategy
-from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Origin, Run, RunCommand
+from supvisors.domain.model import CheckKind, ProcessRule, RunningFailureStrategy
+from supvisors.domain.runs import ACTIVE_PHASES, Instruction, Instructions, Origin, Run, RunCommand
 
 #: The group of the agent's own program, without which nothing could end a stop again.
 AGENT_GROUP: Final = "supvisors"

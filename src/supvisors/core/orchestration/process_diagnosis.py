@@ -33,7 +33,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import in_order
 from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
-from supvisors.model import (
+from supvisors.domain.model import (
     FAILED_HEALTH,
     AddressState,
     ApplicationState,
@@ -44,7 +44,7 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
-from supvisors.patterns import OWN_GROUPS
+from supvisors.domain.patterns import OWN_GROUPS
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5

@@ -24,8 +24,8 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.shared import Shared
 from supvisors.core.state.application_table import NO_PROGRESS, Progress
-from supvisors.model import ApplicationState
-from supvisors.runs import Phase
+from supvisors.domain.model import ApplicationState
+from supvisors.domain.runs import Phase
 
 #: These failures are recorded in the table, so they hold even without a master.
 _RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.BACK_OFF})

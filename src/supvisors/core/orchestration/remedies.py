@@ -14,7 +14,7 @@ from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reaso
 from supvisors.core.reconciler.placement import obstacle
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent
-from supvisors.patterns import OWN_GROUPS
+from supvisors.domain.patterns import OWN_GROUPS
 
 #: In these states a program starts by itself as soon as it can.
 _WAITING: Final = IN_PROGRESS | {State.BLOCKED, State.ABSENT, State.UNSCHEDULABLE}

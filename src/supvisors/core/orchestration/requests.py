@@ -37,9 +37,9 @@ from supvisors.core.records import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process
-from supvisors.model import AddressState, ExtraArgs, StartingStrategy
-from supvisors.patterns import OWN_GROUPS, PatternError, compile_pattern
-from supvisors.runs import Phase
+from supvisors.domain.model import AddressState, ExtraArgs, StartingStrategy
+from supvisors.domain.patterns import OWN_GROUPS, PatternError, compile_pattern
+from supvisors.domain.runs import Phase
 
 #: The requests that any director carries out by itself, even without a master.
 MASTERLESS: Final = frozenset({"stop_process", "enable", "disable", "undrain"})

@@ -22,8 +22,8 @@ from supvisors.core.records import Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import ProcessState
-from supvisors.runs import HealthState, Phase
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import HealthState, Phase
 
 
 class RequirementTracker:

@@ -13,7 +13,7 @@ from supvisors.core.orchestration.explain import describe
 from supvisors.core.reconciler.model import PENDING_MAX, Command, Outcome
 from supvisors.core.records import Key
 from supvisors.core.shared import Shared
-from supvisors.runs import RunCommand
+from supvisors.domain.runs import RunCommand
 
 #: No further command is sent while this many calls are waiting for their responses. Starts can
 #: use up only half of that, so hosts that hang in them hold up no stop.

@@ -21,7 +21,7 @@ from supvisors.core.records import (
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import (
+from supvisors.domain.model import (
     ALL_ADDRESSES,
     DEFAULT_TIMING,
     ApplicationRule,
@@ -29,7 +29,7 @@ from supvisors.model import (
     StartingStrategy,
     process_index,
 )
-from supvisors.runs import ACTIVE_PHASES, ProgramReport
+from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport
 
 
 def application_of(namespec: str) -> str:

@@ -21,7 +21,7 @@ from supvisors.core.records import Cause, ClusterRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.model import RunningFailureStrategy
+from supvisors.domain.model import RunningFailureStrategy
 
 #: How long the others may take to announce the shutdown in their heartbeats.
 FOLLOW_S: Final = 3.0

@@ -37,7 +37,7 @@ from supvisors.core.view import (
     SlotStatus,
     replica_name,
 )
-from supvisors.model import ALL_ADDRESSES, AddressState, ProcessState
+from supvisors.domain.model import ALL_ADDRESSES, AddressState, ProcessState
 
 _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,

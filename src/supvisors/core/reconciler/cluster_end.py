@@ -8,7 +8,7 @@ from typing import Final
 from supvisors.core.reconciler.model import Application, Cluster, Outcome, Reason, Slot
 from supvisors.core.reconciler.observe import is_same_run
 from supvisors.core.records import Cause, CauseKind, RunRecord
-from supvisors.model import RunningFailureStrategy
+from supvisors.domain.model import RunningFailureStrategy
 
 #: The minimum time between two restarts of the cluster by the strategy RESTART.
 RESTART_INTERVAL_S: Final = 600

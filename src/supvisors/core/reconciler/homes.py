@@ -44,8 +44,8 @@ from supvisors.core.reconciler.status import (
     relocation_cause,
 )
 from supvisors.core.records import Cause, CauseKind, RunRecord
-from supvisors.model import Distribution, RunningFailureStrategy, StartingStrategy
-from supvisors.runs import Phase
+from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.runs import Phase
 
 #: The reason for each start that is due, by namespec.
 _Starts = Mapping[str, Cause]

@@ -17,8 +17,13 @@ from supvisors.core.records import (
     RunRecord,
     slot_key,
 )
-from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule, StartingStrategy
-from supvisors.runs import Phase, ProgramReport, Run
+from supvisors.domain.model import (
+    ApplicationRule,
+    ConciliationStrategy,
+    ProcessRule,
+    StartingStrategy,
+)
+from supvisors.domain.runs import Phase, ProgramReport, Run
 
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64

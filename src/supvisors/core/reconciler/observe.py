@@ -12,8 +12,8 @@ from typing import Final
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import place_of, unreported_start
 from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
-from supvisors.model import FAILED_HEALTH, ConciliationStrategy
-from supvisors.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
+from supvisors.domain.model import FAILED_HEALTH, ConciliationStrategy
+from supvisors.domain.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
 
 #: The master waits this much longer than a host needs to fence a run, because clocks drift and
 #: hosts are slow.

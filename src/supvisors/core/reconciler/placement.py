@@ -15,8 +15,8 @@ from supvisors.core.reconciler.model import (
     Slot,
 )
 from supvisors.core.records import START_REQUESTS, Cause, CauseKind, RunRecord
-from supvisors.model import Distribution, StartingStrategy
-from supvisors.runs import Phase
+from supvisors.domain.model import Distribution, StartingStrategy
+from supvisors.domain.runs import Phase
 
 LOADING_MAX: Final = 100
 

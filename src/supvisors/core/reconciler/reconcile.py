@@ -46,8 +46,8 @@ from supvisors.core.reconciler.observe import (
 from supvisors.core.reconciler.placement import pending_reserve
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
 from supvisors.core.records import APPLICATION_STARTS, Assignment, Cause, CauseKind, RunRecord
-from supvisors.model import ConciliationStrategy, StartingFailureStrategy
-from supvisors.runs import ACTIVE_PHASES, HealthState, Phase
+from supvisors.domain.model import ConciliationStrategy, StartingFailureStrategy
+from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 
 #: The starts that follow the start sequence of the applications.
 AUTOMATIC_STARTS: Final = frozenset(

@@ -25,8 +25,8 @@ from supvisors.core.reconciler.model import (
     Unmet,
 )
 from supvisors.core.records import CauseKind
-from supvisors.model import FAILED_HEALTH, ApplicationRule, ProcessRule
-from supvisors.runs import ACTIVE_PHASES, HealthState, Phase
+from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule
+from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 
 #: How often entries are computed again from results that depend on other entries. Each pass follows
 #: a chain of `requires` one step further.

@@ -30,8 +30,8 @@ from supvisors.core.reconciler.status import (
     is_stopped_by_failed_start,
 )
 from supvisors.core.records import ApplicationRecord, Cause, CauseKind, RunRecord
-from supvisors.model import RunningFailureStrategy
-from supvisors.runs import Phase
+from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.runs import Phase
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})

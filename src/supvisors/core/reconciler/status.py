@@ -38,8 +38,12 @@ from supvisors.core.records import (
     CauseKind,
     RunRecord,
 )
-from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
-from supvisors.runs import HOST_FAILURES_MAX, Phase
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    RunningFailureStrategy,
+    StartingFailureStrategy,
+)
+from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: The pause before each restart of a failed program. The last one is repeated without a limit.
 BACK_OFF_S: Final = (0.0, 1.0, 2.0, 4.0, 8.0, 16.0, 30.0)

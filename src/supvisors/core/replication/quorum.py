@@ -12,7 +12,7 @@ from supvisors.core.records import VoterRecord
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
-from supvisors.model import Topology
+from supvisors.domain.model import Topology
 
 #: With fewer directors the default quorum is 1, because one of two could never continue alone.
 MAJORITY_DIRECTOR_COUNT: Final = 3

@@ -17,7 +17,7 @@ from typing import Final, Literal, NamedTuple
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
 from supvisors.core.messages import Heartbeat, HostLost
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState, AddressStatus
+from supvisors.domain.model import AddressState, AddressStatus
 
 NEVER: Final = float("-inf")
 

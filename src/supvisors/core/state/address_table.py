@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from supvisors.core.state.address import Address, AddressTrigger
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 
 
 class AddressTable:

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Final, NamedTuple
 
-from supvisors.formula import FormulaTally
-from supvisors.model import (
+from supvisors.domain.formula import FormulaTally
+from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     ProcessRule,

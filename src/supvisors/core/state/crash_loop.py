@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.model import PRESENT_STATES, ProcessInfo, ProcessState
+from supvisors.domain.model import PRESENT_STATES, ProcessInfo, ProcessState
 
 #: This many consecutive crashes are a crash loop.
 LOOP_CRASHES: Final = 3

@@ -18,7 +18,7 @@ from supvisors.core.inputs import ProcessChanged
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.application_table import Share
-from supvisors.model import (
+from supvisors.domain.model import (
     DEFAULT_TIMING,
     FAILED_HEALTH,
     PRESENT_STATES,

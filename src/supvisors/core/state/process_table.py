@@ -36,7 +36,7 @@ from supvisors.core.state.process import (
     info_after,
 )
 from supvisors.core.state.reports import Reports
-from supvisors.model import (
+from supvisors.domain.model import (
     ApplicationRule,
     HealthState,
     HealthStatus,
@@ -46,7 +46,7 @@ from supvisors.model import (
     ProcessStatus,
     Timing,
 )
-from supvisors.runs import PROGRAMS_MAX, REPORTS_MAX, ProgramReport
+from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, ProgramReport
 
 
 class ChangeFeed:

@@ -24,7 +24,7 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.core.state.address import Address
-from supvisors.runs import ProgramReport
+from supvisors.domain.runs import ProgramReport
 
 _NONE: Final[Mapping[str, ProgramReport]] = MappingProxyType({})
 

@@ -19,12 +19,12 @@ from supervisor import events
 from supervisor.options import EventListenerConfig, ProcessGroupConfig
 from supervisor.process import ProcessStates
 
+from supvisors.domain.runs import ACTIVE_PHASES, Phase, Run
 from supvisors.plugin.agent_program import is_agent, is_own_program
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
-from supvisors.runs import ACTIVE_PHASES, Phase, Run
 from supvisors.shared.pid_table import PidEntry, boot_ns, start_time
 from supvisors.shared.run_tracker import RunTracker
 

@@ -18,6 +18,7 @@ from typing import Any, Final
 from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
+from supvisors.domain.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
 from supvisors.plugin.causes import BY_SELF_FENCE
 from supvisors.plugin.command_line import without_command_line
@@ -28,7 +29,6 @@ from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.wake import Wakeups
-from supvisors.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
 from supvisors.shared.process_group import ProcessGroup
 from supvisors.shared.process_tree import ProcessTree, has_other_end
 from supvisors.shared.run_tracker import Rejection, RunTracker

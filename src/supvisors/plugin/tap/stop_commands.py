@@ -13,10 +13,10 @@ from typing import Any
 from supervisor import rpcinterface
 from supervisor.http import NOT_DONE_YET
 
+from supvisors.domain.runs import ACTIVE_PHASES
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import find_hooks, hooks_of
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runs import ACTIVE_PHASES
 
 
 def extend_stop_commands(guard: Guard, runs: RunControl) -> None:

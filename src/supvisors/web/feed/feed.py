@@ -18,7 +18,7 @@ import msgspec
 import zmq
 
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, SummaryUpdate, as_json
-from supvisors.model import Body
+from supvisors.domain.model import Body
 from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.agent_link import NO_AGENT

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,
     ApplicationStatus,

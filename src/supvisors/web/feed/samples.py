@@ -14,7 +14,7 @@ from collections import deque
 from typing import Any, Final
 
 from supvisors.api.results import StatisticsHistoryBody
-from supvisors.model import AddressState
+from supvisors.domain.model import AddressState
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.problems import HttpError

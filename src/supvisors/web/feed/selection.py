@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AlarmState,
     ApplicationState,

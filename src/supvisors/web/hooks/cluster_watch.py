@@ -15,7 +15,7 @@ from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.config.hooks import HOOK_STATES
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressState,
     AddressStatus,
     AlarmState,

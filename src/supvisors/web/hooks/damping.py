@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from supvisors.config.hooks import HookSettings
-from supvisors.model import Body, HealthState, HealthStatus, ProcessState, ProcessStatus
+from supvisors.domain.model import Body, HealthState, HealthStatus, ProcessState, ProcessStatus
 from supvisors.web.feed.messages import Subject, subject_of
 from supvisors.web.hooks.notification import Notification, id_of, matches_hook
 

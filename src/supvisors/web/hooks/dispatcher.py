@@ -17,7 +17,7 @@ from typing import Final
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import HookBody
 from supvisors.config.hooks import HOOK_OPTIONS
-from supvisors.model import Body
+from supvisors.domain.model import Body
 from supvisors.system.log import Log
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject

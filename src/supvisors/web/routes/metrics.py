@@ -20,7 +20,13 @@ from starlette.types import ASGIApp
 
 from supvisors import __version__
 from supvisors.api.control_socket import GET_METRICS, AgentMetrics, ClusterSummary, NatsMetrics
-from supvisors.model import AddressState, ApplicationState, HealthLevel, HealthState, SupvisorsState
+from supvisors.domain.model import (
+    AddressState,
+    ApplicationState,
+    HealthLevel,
+    HealthState,
+    SupvisorsState,
+)
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.selection import now_ms

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import TypeVar
 
-from supvisors.model import (
+from supvisors.domain.model import (
     AddressStatus,
     AlarmState,
     AlarmStatus,

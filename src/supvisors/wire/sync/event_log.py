@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from supvisors.model import ProcessEvent
+from supvisors.domain.model import ProcessEvent
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.dialect2 import Live, Page, PageMeta, Positions, RecordMessage, Sources
 from supvisors.wire.requests import ANY_JOURNAL

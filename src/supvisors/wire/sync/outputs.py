@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from supvisors.model import Body, ProcessEvent, ProcessFacts
+from supvisors.domain.model import Body, ProcessEvent, ProcessFacts
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.dialect1 import header_of
 from supvisors.wire.requests import REMOVED_NAME

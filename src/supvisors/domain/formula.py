@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, Literal
 
-from supvisors.patterns import compile_pattern
+from supvisors.domain.patterns import compile_pattern
 
 LENGTH_MAX: Final = 1000
 NESTING_MAX: Final = 20

@@ -12,7 +12,7 @@ from enum import IntEnum, StrEnum
 from typing import Final
 
 # The plugin needs this type and cannot import this module. Clients import all states from here.
-from supvisors.runs import HealthState as HealthState
+from supvisors.domain.runs import HealthState as HealthState
 
 
 class SupvisorsState(IntEnum):

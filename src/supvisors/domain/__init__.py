@@ -1,0 +1,1 @@
+"""The immutable values and pure functions that all layers share."""
