@@ -21,7 +21,7 @@ from bench.table import row
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing
 from supvisors.plugin.tap.server import StreamOrigin, TapListener
-from supvisors.shared.run_directory import SOCKET_NAME
+from supvisors.runtime.run_directory import SOCKET_NAME
 from tests.ports import free_port
 
 PROCESSES = 500

@@ -22,7 +22,7 @@ from supvisors.config import PROBE_PORT_OFFSET, AddressEntry
 from supvisors.core.inputs import ProbeReport
 from supvisors.core.outputs import ProbeTarget
 from supvisors.plugin.guard import Guard
-from supvisors.shared.liveness_probe import ProbePort
+from supvisors.runtime.liveness_probe import ProbePort
 from supvisors.system.log import Log
 from tests.agent.tapserver import TIMEOUT_S, async_test
 from tests.plugin.tapserver import BOOT, Loop

@@ -18,7 +18,7 @@ from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, 
 from supvisors.domain.model import ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand
-from supvisors.shared.pid_table import PidEntry, start_time
+from supvisors.runtime.pid_table import PidEntry, start_time
 from supvisors.system.log import Log
 
 #: Runs until it is killed.
@@ -74,7 +74,7 @@ class Orphans:
     def keep(self, is_ours: bool = True) -> OrphanKeeper:
         """Write a PID table as a dead supervisord would leave it, and start a keeper."""
         code = f"""
-from supvisors.shared.pid_table import PidEntry, PidTableFile
+from supvisors.runtime.pid_table import PidEntry, PidTableFile
 entries = ({"".join(f"{entry!r}, " for entry in self.entries)})
 PidTableFile({str(self.pid_table)!r}, entries).rewrite()
 """

@@ -54,8 +54,9 @@ _CORE_BASE = (
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
     "domain": _allow(standard=PURE | {"warnings"}),
-    "shared": _allow("domain.patterns domain.runs"),
-    "config": _allow("domain shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
+    "base": _allow(),
+    "runtime": _allow("base domain.patterns domain.runs"),
+    "config": _allow("domain base runtime", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _allow(
         "domain config",
         "lxml",
@@ -90,11 +91,11 @@ ALLOWED = {
     "dump": _allow("core.reconciler core.records domain", "msgspec", PURE | {"tomllib"}),
     "wire": _allow("utils domain", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
-    "system": _allow("api config shared", "psutil"),
-    "keys": _allow("shared system", "zmq"),
+    "system": _allow("api config base runtime", "psutil"),
+    "keys": _allow("base runtime system", "zmq"),
     "storage": _allow(
         "api config core.inputs core.messages core.outputs core.plausibility core.records keys "
-        "domain shared system",
+        "domain base runtime system",
         "msgspec",
     ),
     "bus": _allow(
@@ -109,23 +110,23 @@ ALLOWED = {
     "agent.handlers": _allow(
         "api core dump journal domain rules.checks rules.table wire", "msgspec"
     ),
-    "plugin": _allow("domain.runs shared", "supervisor"),
-    "supervisorctl": _allow("shared", "supervisor"),
+    "plugin": _allow("domain.runs base runtime", "supervisor"),
+    "supervisorctl": _allow("base", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(
-        "api bus config core journal keys domain publisher rules shared storage system wire",
+        "api bus config core journal keys domain publisher rules base runtime storage system wire",
         "msgspec zmq",
     ),
-    "client": _allow("api domain shared utils wire", "supervisor zmq"),
+    "client": _allow("api domain base runtime utils wire", "supervisor zmq"),
     "web": _allow(
-        "api client config domain shared storage.tokens system wire",
+        "api client config domain base runtime storage.tokens system wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
     "recording": _allow("core.outputs journal domain publisher system wire", "msgspec"),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
         "client config "
-        "keys domain plugin.config_hook plugin.rpc publisher recording rules shared storage system "
+        "keys domain plugin.config_hook plugin.rpc publisher recording rules base runtime storage system "
         "utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from supvisors.base.plain_text import printable
 from supvisors.config import (
     OPTIONS,
     AddressEntry,
@@ -18,7 +19,6 @@ from supvisors.config import (
     parse_settings,
 )
 from supvisors.config.settings import default_quorum
-from supvisors.shared.plain_text import printable
 
 HOST = HostFacts(("alpha", "localhost"), ("127.0.0.1", "192.0.2.7"))
 FILE = "/etc/supervisord.conf"

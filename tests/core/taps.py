@@ -39,7 +39,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.runs import RunCommand
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.run_tracker import RunTracker
 from tests.core.fixed_rules import FixedRules
 
 AGENT_BOOT = "agent of a peer"

@@ -23,9 +23,9 @@ from urllib.parse import quote, urlencode
 from xmlrpc.client import Fault
 
 from supvisors.api.table import ROUTED, CommandSpec
+from supvisors.base.plain_text import in_xml, printable_lines
 from supvisors.client import connect
 from supvisors.config import parse_settings
-from supvisors.shared.plain_text import in_xml, printable_lines
 from supvisors.system.host_facts import host_facts
 from supvisors.system.log import Log
 from tests.cli.harness import run

@@ -28,7 +28,7 @@ from supvisors.domain.runs import (
     ProgramReport,
     RunCommand,
 )
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.run_tracker import RunTracker
 from tests.golden.steps import Reconcile
 
 HOSTS = ("alpha", "beta")

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
 
-from supvisors.shared.instance import OWNER_NAME
+from supvisors.runtime.instance import OWNER_NAME
 from tests.live.harness import LiveHost, wait_for
 from tests.live.netns import EVENT_PORT, Net
 

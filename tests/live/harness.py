@@ -26,7 +26,7 @@ from supervisor import supervisorctl
 from supervisor.xmlrpc import SupervisorTransport
 
 import supvisors
-from supvisors.shared import pid_table_files
+from supvisors.runtime import pid_table_files
 from tests.forked import run_forked
 from tests.ports import free_port as free_port
 

@@ -58,7 +58,7 @@ from supvisors.domain.model import (
 from supvisors.journal.outbox import EventOutbox
 from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.run_tracker import RunTracker
 from supvisors.storage.roster_file import initial_roster
 from supvisors.system.file_limit import raise_limit
 from supvisors.system.host_facts import host_facts

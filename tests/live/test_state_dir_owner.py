@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.instance import configured, pid_namespace
-from supvisors.shared.pid_table import boot_id, start_time
+from supvisors.runtime.instance import configured, pid_namespace
+from supvisors.runtime.pid_table import boot_id, start_time
 from tests.cli.harness import run
 from tests.live.harness import BASE, LiveHost, wait_for
 from tests.ports import free_port

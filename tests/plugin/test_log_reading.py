@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from supervisor import loggers
 
+from supvisors.base.files import UnreadableFileError
 from supvisors.plugin.log_reading import ProgramLog
-from supvisors.shared.files import UnreadableFileError
 from tests.intruder import NOBODY
 from tests.live.harness import descriptors
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.run_directory import claim, listen, locate, remove, remove_socket
+from supvisors.runtime.run_directory import claim, listen, locate, remove, remove_socket
 from tests.intruder import NOBODY, between_calls, common_directory, run_as_nobody
 
 pytestmark = pytest.mark.needs("root")

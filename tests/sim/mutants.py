@@ -39,7 +39,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.runs import RunCommand
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.run_tracker import RunTracker
 
 _CALL_ID = "mutant"
 _STOP_BY_COMMAND = RunTracker.stop_by_command

@@ -26,7 +26,7 @@ from supvisors.domain.model import (
     ProcessState,
 )
 from supvisors.domain.runs import CheckOutcome, Instructions, Phase, ProgramReport, Run, RunCommand
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.run_tracker import RunTracker
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
 from tests.sim.recorder import HostRecorder

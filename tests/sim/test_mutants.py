@@ -12,7 +12,7 @@ from supvisors.core import Core
 from supvisors.core.records import NO_CAUSE
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
-from supvisors.shared import run_tracker
+from supvisors.runtime import run_tracker
 from tests.checker.history import Action
 from tests.checker.report import Property
 from tests.sim import mutants

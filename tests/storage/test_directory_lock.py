@@ -13,8 +13,8 @@ import pytest
 from supervisor.options import UnhosedConfigParser
 
 from supvisors.plugin.config_hook import collect
-from supvisors.shared.instance import Instance, configured, owner_of, pid_namespace
-from supvisors.shared.pid_table import boot_id, start_time
+from supvisors.runtime.instance import Instance, configured, owner_of, pid_namespace
+from supvisors.runtime.pid_table import boot_id, start_time
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
 
 HOLD = """

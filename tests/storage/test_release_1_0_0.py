@@ -28,7 +28,7 @@ from supvisors.core.records import Assignment
 from supvisors.domain.runs import Phase
 from supvisors.journal.spool import parse_item
 from supvisors.keys.store import KeyStore
-from supvisors.shared.instance import owner_of
+from supvisors.runtime.instance import owner_of
 from supvisors.storage.record_file import CHECKPOINTS, INSTRUCTIONS, LAST_KNOWN, StateFile
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableFile

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import pytest
 
 from supvisors.api.roles import Role
-from supvisors.shared.plain_text import printable
+from supvisors.base.plain_text import printable
 from tests.cli.harness import run
 from tests.live.harness import wait_for
 from tests.web.harness import Host, until

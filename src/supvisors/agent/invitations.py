@@ -17,6 +17,7 @@ from typing import Final
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
+from supvisors.base.files import read_whole
 from supvisors.bus import ResponseCallback
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.invitation import (
@@ -37,7 +38,6 @@ from supvisors.core.messages import Request, RosterEntry
 from supvisors.domain.model import Topology
 from supvisors.keys import Keys
 from supvisors.rules import combine_files, find_files
-from supvisors.shared.files import read_whole
 from supvisors.system.log import Log
 
 INVITATIONS_MAX: Final = 1000

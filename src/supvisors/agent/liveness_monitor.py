@@ -4,7 +4,7 @@ A supervisord is reported as alive only after a correctly signed response. It is
 only if its port has responded before and now refuses several connections in a row, because a
 firewall can also refuse connections.
 
-`shared/liveness_probe.py` has the server, and describes the protocol.
+`runtime/liveness_probe.py` has the server, and describes the protocol.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from supvisors.config import PROBE_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import HolderResponded, ProbeReport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import MonitorProbes, ProbeTarget
-from supvisors.shared.liveness_probe import ProbeEndpoint, proof, request_proof
+from supvisors.runtime.liveness_probe import ProbeEndpoint, proof, request_proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0

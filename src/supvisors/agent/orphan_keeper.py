@@ -26,10 +26,10 @@ from supvisors.domain.model import (
     namespec,
 )
 from supvisors.domain.runs import Instructions
-from supvisors.shared.liveness_probe import ProbeEndpoint, ProbePort
-from supvisors.shared.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
-from supvisors.shared.process_group import ProcessGroup
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.liveness_probe import ProbeEndpoint, ProbePort
+from supvisors.runtime.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
+from supvisors.runtime.process_group import ProcessGroup
+from supvisors.runtime.run_tracker import RunTracker
 from supvisors.system.log import Log
 
 #: How often the processes are polled, in addition to the notifications from their pidfds.

@@ -37,7 +37,7 @@ from supvisors.keys import Keys
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import ClusterRules, parse_files, read_configured_files
-from supvisors.shared.instance import from_json
+from supvisors.runtime.instance import from_json
 from supvisors.storage.credentials import nats_problems
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock

@@ -31,7 +31,7 @@ from supvisors.agent.tap_frames import (
 )
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
 from supvisors.domain.runs import Instructions
-from supvisors.shared.run_directory import locate
+from supvisors.runtime.run_directory import locate
 from supvisors.system.log import Log
 
 #: How long to wait for the hello frame. Supervisord sends it in its next loop iteration.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from supvisors.shared.plain_text import printable
+from supvisors.base.plain_text import printable
 
 SECTION = "supvisors"
 #: The section that loads the plugin. Its other options are read as if they were in `SECTION`.

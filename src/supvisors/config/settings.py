@@ -30,7 +30,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     Topology,
 )
-from supvisors.shared.state_dir import SYSTEM_DIRECTORY
+from supvisors.runtime.state_dir import SYSTEM_DIRECTORY
 
 #: The default quorum is a majority from this number of hosts on, and 1 below it
 #: (docs/internals/semantics.md, section 4).

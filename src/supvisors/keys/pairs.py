@@ -17,7 +17,7 @@ from typing import Final
 import zmq
 from zmq.utils import z85
 
-from supvisors.shared.files import opened
+from supvisors.base.files import opened
 from supvisors.system.atomic_file import write_file
 
 #: The most that is read from a key file. A key with surrounding whitespace is far shorter.

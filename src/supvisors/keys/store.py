@@ -25,6 +25,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
+from supvisors.base.files import opened
 from supvisors.keys.pairs import (
     ACCESS,
     FILE_BYTES_MAX,
@@ -36,7 +37,6 @@ from supvisors.keys.pairs import (
     read_key,
     read_secret,
 )
-from supvisors.shared.files import opened
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
 KEYS_NAME: Final = "keys"

@@ -12,6 +12,7 @@ from supervisor import events
 from supervisor.options import VERSION
 
 from supvisors import __version__
+from supvisors.base.expansion import without_environment
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram, is_own_program
@@ -32,9 +33,8 @@ from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
-from supvisors.shared.expansion import without_environment
-from supvisors.shared.liveness_probe import ProbePort
-from supvisors.shared.run_json import instructions_from_json
+from supvisors.runtime.liveness_probe import ProbePort
+from supvisors.runtime.run_json import instructions_from_json
 
 #: The entry for `TapListener` in supervisord's list of HTTP servers. `family` is None so that
 #: Supervisor does not treat it as a unix or inet server.

@@ -26,15 +26,15 @@ from typing import Any
 from supervisor.datatypes import name_to_uid
 from supervisor.options import ProcessConfig, ServerOptions
 
+from supvisors.base.expansion import ExpansionError, expand
 from supvisors.plugin.guard import Guard
-from supvisors.shared.expansion import ExpansionError, expand
-from supvisors.shared.run_directory import (
+from supvisors.runtime.run_directory import (
     CONTROL_SOCKET_NAME,
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,
     SOCKET_NAME,
 )
-from supvisors.shared.state_dir import default_state_dir
+from supvisors.runtime.state_dir import default_state_dir
 
 SECTION = "supvisors"
 PLUGIN_SECTION = "rpcinterface:supvisors"

@@ -26,8 +26,8 @@ from itertools import zip_longest
 from operator import attrgetter
 from typing import IO, Any, Final, NamedTuple
 
+from supvisors.base.files import UnreadableFileError
 from supvisors.plugin.path_walk import open_walking
-from supvisors.shared.files import UnreadableFileError
 
 #: The number of rotated files that a slow reader can catch up on.
 BACKUPS_MAX: Final = 100

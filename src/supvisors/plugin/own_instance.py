@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 from supvisors.plugin.config_hook import PATHS
-from supvisors.shared.instance import Instance, configured, owner_of, pid_namespace
-from supvisors.shared.pid_table import boot_id, start_time
-from supvisors.shared.state_dir import other_owner
+from supvisors.runtime.instance import Instance, configured, owner_of, pid_namespace
+from supvisors.runtime.pid_table import boot_id, start_time
+from supvisors.runtime.state_dir import other_owner
 
 
 def own_instance(options: Any) -> Instance:

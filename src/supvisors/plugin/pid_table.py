@@ -11,9 +11,9 @@ import secrets
 from collections.abc import Callable
 
 from supvisors.plugin.guard import Guard
-from supvisors.shared import pid_table_files, run_directory
-from supvisors.shared.instance import OWNER_NAME, Instance
-from supvisors.shared.pid_table import PidEntry, PidTableFile, survivors
+from supvisors.runtime import pid_table_files, run_directory
+from supvisors.runtime.instance import OWNER_NAME, Instance
+from supvisors.runtime.pid_table import PidEntry, PidTableFile, survivors
 
 
 class PidTable:

@@ -24,10 +24,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, Final, NoReturn, TypeVar
 
+from supvisors.base.files import read_whole
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.plugin.guard import Guard
-from supvisors.shared.files import read_whole
-from supvisors.shared.run_json import instructions_from_json, report_to_json, run_from_json
+from supvisors.runtime.run_json import instructions_from_json, report_to_json, run_from_json
 
 T = TypeVar("T")
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.server import TapListener
-from supvisors.shared import run_directory
+from supvisors.runtime import run_directory
 
 
 class RuntimeDirectory:

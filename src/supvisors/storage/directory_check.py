@@ -11,9 +11,9 @@ import pwd
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from supvisors.base.exposure import exposed
 from supvisors.config import ConfigProblem, Settings, Where, leaves_loopback
 from supvisors.keys import Keys, KeysError, KeyStore
-from supvisors.shared.exposure import exposed
 
 OPTION = "state_dir"
 _SET_HINT = "Set an absolute path, for example: state_dir = %(here)s/state"

@@ -13,8 +13,8 @@ import os
 import threading
 from typing import Final
 
-from supvisors.shared.instance import OWNER_NAME, Instance, owner_of
-from supvisors.shared.state_dir import SEPARATE_DIRECTORIES, other_owner
+from supvisors.runtime.instance import OWNER_NAME, Instance, owner_of
+from supvisors.runtime.state_dir import SEPARATE_DIRECTORIES, other_owner
 from supvisors.system.atomic_file import PRIVATE_FILE, write_file
 
 LOCK_NAME: Final = "lock"

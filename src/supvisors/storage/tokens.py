@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.shared.files import read_whole
+from supvisors.base.files import read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
 _TOKEN: Final = re.compile(rf"sv1_({CALLER_NAME.pattern})_[A-Za-z0-9_-]{{43}}")

@@ -18,7 +18,7 @@ from supervisor.supervisorctl import (
 )
 from supervisor.xmlrpc import Faults
 
-from supvisors.shared.plain_text import printable_lines
+from supvisors.base.plain_text import printable_lines
 from supvisors.supervisorctl.arguments import UsageError, read, usage
 from supvisors.supervisorctl.commands import COMMANDS, Command
 from supvisors.supervisorctl.rendering import Lines, tree

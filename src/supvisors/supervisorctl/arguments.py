@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from supvisors.shared.plain_text import in_xml
+from supvisors.base.plain_text import in_xml
 
 
 class UsageError(Exception):

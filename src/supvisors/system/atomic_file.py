@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import os
 
-from supvisors.shared.state_dir import SYSTEM_DIRECTORY
+from supvisors.runtime.state_dir import SYSTEM_DIRECTORY
 
 PRIVATE_FILE = 0o600
 PRIVATE_DIRECTORY = 0o700

@@ -19,7 +19,7 @@ from contextlib import nullcontext, suppress
 from io import TextIOWrapper
 from typing import Final
 
-from supvisors.shared.plain_text import json_text, printable
+from supvisors.base.plain_text import json_text, printable
 
 LEVELS = {
     "critical": logging.CRITICAL,

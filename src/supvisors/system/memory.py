@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from supvisors.shared.process_tree import ProcessStat
+from supvisors.runtime.process_tree import ProcessStat
 
 _PSS: Final = re.compile(rb"^Pss: +([0-9]+) kB", re.MULTILINE)
 

@@ -15,7 +15,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 import psutil
 
 from supvisors.api.results import DiskBody, HostStatistics, ProcessStatistics
-from supvisors.shared.process_tree import ProcessStat, ProcessTree
+from supvisors.runtime.process_tree import ProcessStat, ProcessTree
 from supvisors.system import cgroup
 from supvisors.system.memory import measure_memory
 

@@ -16,7 +16,7 @@ import zlib
 from pathlib import Path
 
 from supvisors.config import ConfigError
-from supvisors.shared.run_directory import (
+from supvisors.runtime.run_directory import (
     CONFIG_ERROR_NAME,
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,

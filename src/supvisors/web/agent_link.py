@@ -22,7 +22,7 @@ from supvisors.api.control_socket import (
     SummaryUpdate,
 )
 from supvisors.api.roles import Role
-from supvisors.shared.run_directory import locate
+from supvisors.runtime.run_directory import locate
 from supvisors.system.log import Log
 from supvisors.web.problems import NO_ANSWER, HttpError
 

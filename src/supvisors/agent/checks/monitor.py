@@ -42,7 +42,7 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, hide_url_secrets
-from supvisors.shared.run_tracker import ERROR_LENGTH_MAX
+from supvisors.runtime.run_tracker import ERROR_LENGTH_MAX
 from supvisors.system.file_limit import has_spare_files
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task

@@ -24,7 +24,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeVar
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
-from supvisors.shared.process_tree import ProcessStat, ProcessTree, all_pids
+from supvisors.runtime.process_tree import ProcessStat, ProcessTree, all_pids
 from supvisors.system.memory import Memory, measure_memory
 from supvisors.system.tasks import in_thread
 

@@ -35,6 +35,7 @@ from supvisors.agent.throttle import Throttle
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
+from supvisors.base.plain_text import printable
 from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import RESPONSE_BYTES_MAX
 from supvisors.core.cluster.directors import Standing
@@ -42,7 +43,6 @@ from supvisors.core.messages import HistoryQuery
 from supvisors.core.outputs import EventOutput, LogEntry
 from supvisors.journal import PageRead
 from supvisors.publisher.service import EventService
-from supvisors.shared.plain_text import printable
 from supvisors.system.clock import wall_clock_ms
 from supvisors.wire.requests import PAGE_RECORDS_MAX
 

@@ -7,13 +7,13 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from supvisors.base.plain_text import json_text
 from supvisors.cli.commands.status import OWN_GROUPS
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import open_console, print_table
-from supvisors.shared.plain_text import json_text
 
 _COLUMNS: Final = {
     "HEALTHY": "healthy_ms",

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from supvisors.base.plain_text import in_xml, printable
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
@@ -15,7 +16,6 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client.errors import CommandError
-from supvisors.shared.plain_text import in_xml, printable
 from supvisors.system.atomic_file import write_file
 
 #: A longer file is not a backup, and would not fit through supervisord.

@@ -9,6 +9,7 @@ from typing import Annotated, Final
 
 import typer
 
+from supvisors.base.plain_text import printable
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
@@ -34,7 +35,6 @@ from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from supvisors.domain.model import StartingStrategy
-from supvisors.shared.plain_text import printable
 
 LOCAL: Final = StartingStrategy.LOCAL.name
 _GET_RULES_METHOD: Final = "get_process_rules"

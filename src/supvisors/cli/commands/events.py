@@ -22,6 +22,7 @@ import zmq
 from rich.text import Text
 from zmq.utils.monitor import recv_monitor_message
 
+from supvisors.base.plain_text import json_text
 from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.event_port import (
@@ -55,7 +56,6 @@ from supvisors.client.errors import CommandError
 from supvisors.client.event_filter import EventFilter, as_set
 from supvisors.config import EVENT_HOST
 from supvisors.domain.model import Body
-from supvisors.shared.plain_text import json_text
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS, WireError, body_as_dict, decode, header_of
 from supvisors.wire.sync.outputs import Event, Status

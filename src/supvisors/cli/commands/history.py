@@ -11,6 +11,7 @@ from typing import Annotated, Any
 
 import typer
 
+from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -24,7 +25,6 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError
-from supvisors.shared.plain_text import json_text, printable
 
 
 def history(

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 import typer
 
 from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.base.plain_text import json_text
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -24,7 +25,6 @@ from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import WAIT_TIMEOUT_S
 from supvisors.config.addresslist import is_loopback
-from supvisors.shared.plain_text import json_text
 from supvisors.system.atomic_file import make_directory, write_file
 
 hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

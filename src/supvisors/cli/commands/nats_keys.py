@@ -13,6 +13,9 @@ from typing import Annotated, Final
 
 import typer
 
+from supvisors.base.exposure import exposed
+from supvisors.base.files import read_whole
+from supvisors.base.installation import extra_hint
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
 from supvisors.bus.nats.server_conf import Role, RoleUser, account
 from supvisors.cli.commands.collected_keys import (
@@ -29,9 +32,6 @@ from supvisors.cli.errors import print_notice
 from supvisors.client.errors import CommandError
 from supvisors.config import Settings
 from supvisors.config.addresslist import is_name
-from supvisors.shared.exposure import exposed
-from supvisors.shared.files import read_whole
-from supvisors.shared.installation import extra_hint
 from supvisors.storage.credentials import FILE_BYTES_MAX, SEED
 
 _COLLECT_HINT: Final = collect_hint("supvisors keys nats --init")

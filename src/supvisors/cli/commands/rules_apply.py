@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from supvisors.base.plain_text import in_xml, printable
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.section import check_rules_files
@@ -20,7 +21,6 @@ from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
 from supvisors.config import ConfigError
 from supvisors.rules import read_file
-from supvisors.shared.plain_text import in_xml, printable
 
 _OUTCOMES: Final = {
     "applied": "applied on {hosts}",

@@ -14,6 +14,7 @@ import typer
 from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics
+from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -27,7 +28,6 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
-from supvisors.shared.plain_text import json_text, printable
 
 HOSTS_AT_A_TIME: Final = 16
 _HOST_TITLES: Final = ("CPU", "MEMORY", "LOAD", "FULLEST DISK", "READ, WRITTEN", "RECEIVED, SENT")

@@ -18,6 +18,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.base.plain_text import printable
 from supvisors.cli.commands.plans import print_plans
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
@@ -28,7 +29,6 @@ from supvisors.cli.show.health import health_text, is_health_shown, least_health
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
-from supvisors.shared.plain_text import printable
 
 #: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
 NO_WARNINGS_TEXT: Final = "OK: no warnings"

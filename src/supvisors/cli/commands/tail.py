@@ -22,6 +22,7 @@ import typer
 
 from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
+from supvisors.base.plain_text import json_text
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -37,7 +38,6 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.remote.targets import connected, expand
 from supvisors.client.errors import CommandError
-from supvisors.shared.plain_text import json_text
 
 TAIL_BYTES: Final = 1600
 _CHARACTER_BYTES_MAX: Final = 4

@@ -13,6 +13,7 @@ from typing import Annotated
 
 import typer
 
+from supvisors.base.installation import extra_hint
 from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.conf.event_port import (
@@ -31,7 +32,6 @@ from supvisors.cli.top.port_reader import PortReader
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from supvisors.config import EVENT_HOST
-from supvisors.shared.installation import extra_hint
 
 
 def top(

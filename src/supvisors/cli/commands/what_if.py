@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import DryRunBody
+from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.commands.control import LOCAL, check_placement
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
@@ -26,7 +27,6 @@ from supvisors.cli.remote.targets import check_selection, connected, is_applicat
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
-from supvisors.shared.plain_text import json_text, printable
 
 what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 

@@ -10,6 +10,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.base.plain_text import printable
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
@@ -27,7 +28,6 @@ from supvisors.cli.show.tables import (
     state_text,
 )
 from supvisors.domain.model import namespec
-from supvisors.shared.plain_text import printable
 
 _LABEL_WIDTH: Final = len("restarts")
 #: The description of each intent (desired state) of a process.

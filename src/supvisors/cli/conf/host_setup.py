@@ -21,6 +21,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
+from supvisors.base.expansion import expand
+from supvisors.base.exposure import exposed
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.conf_option import Web
 from supvisors.cli.conf.file_change import FileChange, content_of
@@ -48,9 +50,7 @@ from supvisors.config import AddressEntry, ConfigError, ConfigProblem, Settings,
 from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.keys import KeyStore
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
-from supvisors.shared.expansion import expand
-from supvisors.shared.exposure import exposed
-from supvisors.shared.state_dir import SYSTEM_DIRECTORY, other_owner
+from supvisors.runtime.state_dir import SYSTEM_DIRECTORY, other_owner
 from supvisors.storage import directory_check
 from supvisors.system.host_facts import host_facts
 from supvisors.web import startup

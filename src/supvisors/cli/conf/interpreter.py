@@ -21,6 +21,7 @@ from typing import Final
 from supervisor.options import VERSION
 
 from supvisors import __version__
+from supvisors.base.installation import classic_conflict, source_arguments
 from supvisors.cli.conf.interpreter_search import (
     Interpreter,
     UnknownInterpreterError,
@@ -29,8 +30,7 @@ from supvisors.cli.conf.interpreter_search import (
 from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import TAP_VARIABLE
-from supvisors.shared import pid_table_files
-from supvisors.shared.installation import classic_conflict, source_arguments
+from supvisors.runtime import pid_table_files
 
 TIMEOUT_S = 30
 SUPERVISOR_MIN: Final = (4, 2, 5)

@@ -24,12 +24,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from supvisors.base.exposure import exposed
+from supvisors.base.files import read_end
 from supvisors.cli.conf.owner import Owner
 from supvisors.client.conf_file import search_paths
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
-from supvisors.shared.exposure import exposed
-from supvisors.shared.files import read_end
-from supvisors.shared.pid_table import boot_ns, start_time
+from supvisors.runtime.pid_table import boot_ns, start_time
 
 if TYPE_CHECKING:
     from supvisors.cli.conf.supervisor_conf import ParsedConf

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
+from supvisors.base.releases import stable_path
 from supvisors.cli.conf.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.conf.places import problem_at, value_of
 from supvisors.cli.conf.supervisor_conf import ParsedConf
@@ -20,8 +21,7 @@ from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import ClusterRules, lint_rules, parse_files, read_configured_files, read_file
 from supvisors.rules.diagnostics import in_file_order
 from supvisors.rules.validation import validate_rules
-from supvisors.shared.releases import stable_path
-from supvisors.shared.state_dir import other_owner
+from supvisors.runtime.state_dir import other_owner
 from supvisors.storage import directory_check
 from supvisors.storage.credentials import nats_problems
 from supvisors.storage.roster_file import (

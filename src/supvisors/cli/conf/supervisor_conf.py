@@ -25,6 +25,7 @@ from supervisor.options import (
     normalize_path,
 )
 
+from supvisors.base.expansion import expand, strict_expansion
 from supvisors.cli.conf.daemon import find_daemon, paths_of
 from supvisors.cli.conf.interpreter_search import Interpreter
 from supvisors.client.supervisord import Server, server_of
@@ -42,9 +43,8 @@ from supvisors.plugin.config_hook import (
     temporary_directory,
     working_directory,
 )
-from supvisors.shared import pid_table_files
-from supvisors.shared.expansion import expand, strict_expansion
-from supvisors.shared.instance import Instance, configured
+from supvisors.runtime import pid_table_files
+from supvisors.runtime.instance import Instance, configured
 
 _INCLUDED = re.compile(r'Included extra file "(.*)" during parsing', re.DOTALL)
 _HTTP_SERVERS = ("inet_http_server", "unix_http_server")

@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from supvisors.base.installation import extra_hint
 from supvisors.cli.conf.conf_option import Web
 from supvisors.cli.conf.ports import bind_error
 from supvisors.cli.errors import print_notice
 from supvisors.client.errors import CommandError
 from supvisors.config import BUS_PORT_OFFSETS, OPTIONS, Settings
-from supvisors.shared.installation import extra_hint
 from supvisors.system.host_facts import own_names
 from supvisors.web.startup import missing_libraries
 

@@ -11,11 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
+from supvisors.base.plain_text import printable
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import unknown_name
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
-from supvisors.shared.plain_text import printable
 
 #: The maximum number of concurrent calls. A director queues this many requests for one member.
 CONCURRENT_CALLS_MAX: Final = 16

@@ -9,6 +9,7 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.base.plain_text import printable
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.domain.model import (
     AddressStatus,
@@ -21,7 +22,6 @@ from supvisors.domain.model import (
     SupvisorsStatus,
     namespec,
 )
-from supvisors.shared.plain_text import printable
 from supvisors.wire import HEADERS, WireError, decode, header_of
 
 _HEADER_WIDTH: Final = max(map(len, HEADERS))

@@ -14,8 +14,8 @@ from rich.console import Console, RenderableType
 from rich.segment import Segment, Segments
 from rich.text import Text
 
+from supvisors.base.plain_text import printable
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES, EventConsole
-from supvisors.shared.plain_text import printable
 
 #: The width used if the output is not a terminal, so that nothing is wrapped.
 UNBOUNDED_WIDTH: Final = 10_000

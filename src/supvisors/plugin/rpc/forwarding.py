@@ -14,10 +14,10 @@ from typing import Any, Protocol
 from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
+from supvisors.base.plain_text import in_xml
 from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.callers import caller_name, cross_site_problem
 from supvisors.plugin.rpc.responses import fault
-from supvisors.shared.plain_text import in_xml
 
 #: The timeout for an ordinary call.
 CALL_TIMEOUT_S = 10.0

@@ -29,9 +29,9 @@ from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.wake import Wakeups
-from supvisors.shared.process_group import ProcessGroup
-from supvisors.shared.process_tree import ProcessTree, has_other_end
-from supvisors.shared.run_tracker import Rejection, RunTracker
+from supvisors.runtime.process_group import ProcessGroup
+from supvisors.runtime.process_tree import ProcessTree, has_other_end
+from supvisors.runtime.run_tracker import Rejection, RunTracker
 
 GROUP_POLL_S: Final = 0.02
 KILL_REPEAT_S: Final = 1.0

@@ -27,7 +27,7 @@ from supvisors.plugin.tap.process_hooks import (
 from supvisors.plugin.tap.ring import RecordRing
 from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.wake import Wakeups
-from supvisors.shared.run_json import report_to_json
+from supvisors.runtime.run_json import report_to_json
 
 Listener = Callable[[Any], None]
 

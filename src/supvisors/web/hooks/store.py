@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.shared.files import read_whole
+from supvisors.base.files import read_whole
 from supvisors.system.atomic_file import make_directory, write_file
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import StreamId, parse_id

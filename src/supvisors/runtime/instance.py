@@ -15,9 +15,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from supvisors.shared.files import read_whole
-from supvisors.shared.pid_table import boot_id, start_time
-from supvisors.shared.releases import stable_path
+from supvisors.base.files import read_whole
+from supvisors.base.releases import stable_path
+from supvisors.runtime.pid_table import boot_id, start_time
 
 #: The name of the record in `state_dir` and in the directory of a PID table.
 OWNER_NAME: Final = "owner.json"

@@ -20,8 +20,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from supvisors.plugin.guard import Guard
-from supvisors.shared import liveness_probe as module
-from supvisors.shared.liveness_probe import (
+from supvisors.runtime import liveness_probe as module
+from supvisors.runtime.liveness_probe import (
     CHALLENGED_MAX,
     LINE_BYTES_MAX,
     PEERS_MAX,

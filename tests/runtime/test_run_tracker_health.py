@@ -14,8 +14,8 @@ from supvisors.domain.runs import (
     Phase,
     Run,
 )
-from supvisors.shared.run_json import report_to_json, run_from_json
-from supvisors.shared.run_tracker import RunTracker
+from supvisors.runtime.run_json import report_to_json, run_from_json
+from supvisors.runtime.run_tracker import RunTracker
 
 DB = "store:db"
 CHECKED = Instruction(DB, is_managed=True, has_checks=True, readiness="tcp 127.0.0.1:5432")

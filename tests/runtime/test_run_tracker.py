@@ -15,7 +15,7 @@ from supvisors.domain.runs import (
     Run,
     RunCommand,
 )
-from supvisors.shared.run_tracker import Rejection, RunTracker
+from supvisors.runtime.run_tracker import Rejection, RunTracker
 
 WEB = "shop:web"
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand
-from supvisors.shared.run_tracker import Rejection, RunTracker
+from supvisors.runtime.run_tracker import Rejection, RunTracker
 
 DB = "shop:db"
 

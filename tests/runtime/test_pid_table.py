@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared import pid_table
-from supvisors.shared.pid_table import (
+from supvisors.runtime import pid_table
+from supvisors.runtime.pid_table import (
     PidEntry,
     PidTableFile,
     PidTableReplacedError,
@@ -51,7 +51,7 @@ def write_and_exit(path: Path, *entries: PidEntry, more: str = "") -> None:
     """Write the table from a process that then exits, like a supervisord that was killed."""
     code = f"""
     from pathlib import Path
-    from supvisors.shared.pid_table import PidEntry, PidTableFile
+    from supvisors.runtime.pid_table import PidEntry, PidTableFile
     table = PidTableFile({str(path)!r})
     table.rewrite()
     for entry in [{", ".join(map(repr, entries))}]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.files import UnreadableFileError, read_end, read_whole
+from supvisors.base.files import UnreadableFileError, read_end, read_whole
 from tests.intruder import NOBODY
 
 

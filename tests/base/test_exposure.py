@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.exposure import exposed
+from supvisors.base.exposure import exposed
 from tests.intruder import NOBODY
 
 

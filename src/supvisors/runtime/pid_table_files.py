@@ -19,8 +19,8 @@ import stat
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from supvisors.shared.instance import Instance, owner_of
-from supvisors.shared.pid_table import survivors
+from supvisors.runtime.instance import Instance, owner_of
+from supvisors.runtime.pid_table import survivors
 
 #: In order of preference. Only root can write to the first.
 PARENTS: Final = ("/run", "/dev/shm", "/tmp")

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.shared.plain_text import json_text, printable, printable_lines
+from supvisors.base.plain_text import json_text, printable, printable_lines
 
 #: The lone surrogates included that a file of an odd encoding yields.
 ANY_TEXT = st.text(st.characters(exclude_categories=()))

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Collection
 
-from supvisors.shared.pid_table import start_time
-from supvisors.shared.process_tree import ProcessTree, all_pids
+from supvisors.runtime.pid_table import start_time
+from supvisors.runtime.process_tree import ProcessTree, all_pids
 
 
 class ProcessGroup:

@@ -18,9 +18,9 @@ import signal
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
+from supvisors.base.files import read_whole
 from supvisors.domain.runs import HealthState, Run
-from supvisors.shared.files import read_whole
-from supvisors.shared.run_json import run_from_json
+from supvisors.runtime.run_json import run_from_json
 
 VERSION: Final = 1
 #: A larger file must be corrupt, because the table is compacted long before this size.

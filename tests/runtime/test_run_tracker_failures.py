@@ -8,7 +8,7 @@ from typing import Literal
 import pytest
 
 from supvisors.domain.runs import HOST_FAILURES_MAX, STABLE_S, Instructions, Phase, RunCommand
-from tests.shared.test_run_tracker_health import CHECKED, DB, Host
+from tests.runtime.test_run_tracker_health import CHECKED, DB, Host
 
 SERVICE = replace(CHECKED, counts_failures=True, is_sequenced=True, keeps_running=True)
 

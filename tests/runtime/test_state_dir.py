@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.releases import stable_path
-from supvisors.shared.state_dir import default_state_dir
+from supvisors.base.releases import stable_path
+from supvisors.runtime.state_dir import default_state_dir
 from tests.cli.harness import BASE, run, write
 from tests.intruder import NOBODY, common_directory
 

@@ -13,9 +13,9 @@ import re
 import stat
 from typing import Final
 
-from supvisors.shared.exposure import exposed
-from supvisors.shared.instance import OWNER_NAME, Instance, owner_of
-from supvisors.shared.releases import stable_path
+from supvisors.base.exposure import exposed
+from supvisors.base.releases import stable_path
+from supvisors.runtime.instance import OWNER_NAME, Instance, owner_of
 
 SYSTEM_DIRECTORY: Final = "/var/lib/supvisors"
 #: The value that switches the directory off.

@@ -1,0 +1,1 @@
+"""Helpers for files, paths and text, which need only the standard library."""

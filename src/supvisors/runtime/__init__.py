@@ -1,0 +1,1 @@
+"""Tracks the processes and files of one supervisord, for both its plugin and its agent."""

@@ -1,1 +1,0 @@
-"""Code that runs both inside supervisord and outside it."""
