@@ -20,7 +20,7 @@ import zmq
 
 from bench.goals import Goal, Scorecard
 from bench.table import row
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import KeyKind, Keys, KeyStore

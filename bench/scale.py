@@ -21,7 +21,7 @@ from pathlib import Path
 
 from bench.goals import Goal, Scorecard
 from bench.table import row
-from supvisors.core.outputs import Output
+from supvisors.core.protocol.outputs import Output
 from tests.core.large import PROCESSES, LargeCluster
 
 SIZES = (10, 100, 300, 1000, 3000)

@@ -25,8 +25,8 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.session import BusSession
-from supvisors.core.inputs import BusInput, LinkCut, StreamRecord
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import BusInput, LinkCut, StreamRecord
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     Heartbeat,

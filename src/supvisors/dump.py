@@ -16,8 +16,8 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.core.protocol.records import without_defaults
 from supvisors.core.reconciler.model import Application, Cluster, Slot
-from supvisors.core.records import without_defaults
 from supvisors.domain.runs import hide_url_secrets
 
 #: These get one line for each of their entries.

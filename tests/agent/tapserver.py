@@ -12,7 +12,7 @@ from typing import Any, ParamSpec
 
 from supvisors.agent.tap_frames import TAP_VERSION, CallFrame
 from supvisors.agent.tap_link import TapLink
-from supvisors.core.inputs import ProcessListLoaded, TapRecord
+from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 

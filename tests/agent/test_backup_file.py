@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.agent.backup_file import check_origin, decode, encode
 from supvisors.agent.handlers import CommandRejectedError
-from supvisors.core.messages import Backup, Fence, RosterEntry
-from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
+from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, RulesRecord
 
 ALPHA: Final = RosterEntry("alpha", 0, "10.0.0.1", 65001)
 SAVED: Final = Backup(

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.input_trace import InputTrace
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     AgentLeaving,
     GroupRemoved,
     Input,
@@ -23,7 +23,7 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     Wake,
 )
-from supvisors.core.records import RulesRecord
+from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState
 
 BOOT = "0123456789abcdef"

@@ -34,8 +34,8 @@ from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.cluster.host_names import NAME_LENGTH_MAX
-from supvisors.core.inputs import MasterRequest
-from supvisors.core.messages import RosterEntry
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import RosterEntry
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from supvisors.rules import parse_rules

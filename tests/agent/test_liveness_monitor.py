@@ -19,8 +19,8 @@ from supvisors.agent.liveness_monitor import REFUSALS, PeerProber
 from supvisors.agent.orphan_keeper import OrphanProbeServer
 from supvisors.bus.endpoint import Resolver
 from supvisors.config import PROBE_PORT_OFFSET, AddressEntry
-from supvisors.core.inputs import ProbeReport
-from supvisors.core.outputs import ProbeTarget
+from supvisors.core.protocol.inputs import ProbeReport
+from supvisors.core.protocol.outputs import ProbeTarget
 from supvisors.plugin.guard import Guard
 from supvisors.runtime.liveness_probe import ProbePort
 from supvisors.system.log import Log

@@ -14,7 +14,12 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.orphan_keeper import OrphanKeeper
-from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
+from supvisors.core.protocol.inputs import (
+    PeerSnapshot,
+    ProcessChanged,
+    ReportsChanged,
+    SupervisordDied,
+)
 from supvisors.domain.model import ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand

@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.agent.handlers.rules_update import apply_rules
 from supvisors.agent.rules_source import RulesSource
-from supvisors.core.records import NO_STORED_RULES
+from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.core.view import Intent, replica_name
 from supvisors.domain.model import ExtraArgs
 from supvisors.rules import parse_rules

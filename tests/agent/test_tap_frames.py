@@ -29,7 +29,7 @@ from supvisors.agent.tap_frames import (
     record_input,
     rewind,
 )
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,

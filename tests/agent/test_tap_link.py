@@ -18,7 +18,7 @@ import pytest
 
 from supvisors.agent.tap_frames import TAP_VERSION, DoneFrame
 from supvisors.agent.tap_link import RECONNECT_DELAY_S, TapError
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupRemoved,
     ProcessChanged,
     ProcessListLoaded,

@@ -45,8 +45,8 @@ def _core(internal: str) -> Allowed:
 
 #: The modules that all decision-making packages of the core may import.
 _CORE_BASE = (
-    "core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
-    "core.rejections core.records core.findings"
+    "core.protocol.messages core.protocol.inputs core.protocol.outputs core.clock core.outbox core.state core.shared "
+    "core.rejections core.protocol.records core.findings"
 )
 
 #: One row per package, plus the layers inside `core`, and a stricter row for `agent.handlers`. The
@@ -62,20 +62,24 @@ ALLOWED = {
         "lxml",
         PURE | {"glob", "graphlib", "hashlib", "importlib", "os", "urllib"},
     ),
-    "core.records": _core(""),
-    "core.messages": _core("core.records"),
-    "core.reconciler": _core("core.records"),
-    "core.rulebook": _core("core.records"),
-    "core.inputs": _core("core.records core.messages core.rulebook"),
-    "core.outputs": _core("core.records core.messages core.inputs"),
+    "core.protocol.records": _core(""),
+    "core.protocol.messages": _core("core.protocol.records"),
+    "core.reconciler": _core("core.protocol.records"),
+    "core.rulebook": _core("core.protocol.records"),
+    "core.protocol.inputs": _core("core.protocol.records core.protocol.messages core.rulebook"),
+    "core.protocol.outputs": _core(
+        "core.protocol.records core.protocol.messages core.protocol.inputs"
+    ),
     "core.clock": _core(""),
-    "core.plausibility": _core("core.records core.messages core.clock"),
+    "core.plausibility": _core("core.protocol.records core.protocol.messages core.clock"),
     "core.rejections": _core(""),
     "core.findings": _core(""),
-    "core.outbox": _core("core.outputs"),
-    "core.state": _core("core.messages core.rulebook core.inputs core.clock"),
-    "core.view": _core("core.findings core.messages core.reconciler core.state"),
-    "core.publication": _core("core.messages core.rulebook core.outputs core.outbox core.state"),
+    "core.outbox": _core("core.protocol.outputs"),
+    "core.state": _core("core.protocol.messages core.rulebook core.protocol.inputs core.clock"),
+    "core.view": _core("core.findings core.protocol.messages core.reconciler core.state"),
+    "core.publication": _core(
+        "core.protocol.messages core.rulebook core.protocol.outputs core.outbox core.state"
+    ),
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
     "core.replication": _core(_CORE_BASE),
     "core.cluster": _core(f"{_CORE_BASE} core.replication core.rulebook"),
@@ -88,24 +92,27 @@ ALLOWED = {
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core(""),
-    "dump": _allow("core.reconciler core.records domain", "msgspec", PURE | {"tomllib"}),
+    "dump": _allow("core.reconciler core.protocol.records domain", "msgspec", PURE | {"tomllib"}),
     "wire": _allow("utils domain", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config base runtime", "psutil"),
     "keys": _allow("base runtime system", "zmq"),
     "storage": _allow(
-        "api config core.inputs core.messages core.outputs core.plausibility core.records keys "
+        "api config core.protocol.inputs core.protocol.messages core.protocol.outputs core.plausibility core.protocol.records keys "
         "domain base runtime system",
         "msgspec",
     ),
     "bus": _allow(
-        "core.inputs core.messages core.outputs core.plausibility core.records keys domain "
+        "core.protocol.inputs core.protocol.messages core.protocol.outputs core.plausibility core.protocol.records keys domain "
         "storage.table_format system",
         "msgspec nats zmq",
     ),
-    "journal": _allow("bus core.messages core.outputs domain system wire", "msgspec"),
+    "journal": _allow(
+        "bus core.protocol.messages core.protocol.outputs domain system wire", "msgspec"
+    ),
     "publisher": _allow(
-        "bus.zmq.curve core.messages core.outputs journal keys domain system utils wire", "zmq"
+        "bus.zmq.curve core.protocol.messages core.protocol.outputs journal keys domain system utils wire",
+        "zmq",
     ),
     "agent.handlers": _allow(
         "api core dump journal domain rules.checks rules.table wire", "msgspec"
@@ -122,7 +129,7 @@ ALLOWED = {
         "api client config domain base runtime storage.tokens system wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
-    "recording": _allow("core.outputs journal domain publisher system wire", "msgspec"),
+    "recording": _allow("core.protocol.outputs journal domain publisher system wire", "msgspec"),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
         "client config "

@@ -80,7 +80,7 @@ def test_rows_only_refer_to_earlier_rows() -> None:
             "def late():\n    from supvisors.wire import encode",
         ),
         ("supvisors.wire.dialect1", "import socket"),
-        ("supvisors.wire", "from supvisors.core.inputs import Started"),
+        ("supvisors.wire", "from supvisors.core.protocol.inputs import Started"),
         ("supvisors.config.settings", "import sys"),
         ("supvisors.config", "import msgspec"),
         ("supvisors.plugin.tap.tap", "import msgspec"),

@@ -49,7 +49,7 @@ def sources() -> dict[str, str]:
 
 
 def module_name(path: Path) -> str:
-    """Return the dotted name of a module of the package: `supvisors.core.inputs`."""
+    """Return the dotted name of a module of the package: `supvisors.core.protocol.inputs`."""
     parts = path.relative_to(PACKAGE.parent).with_suffix("").parts
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 

@@ -35,7 +35,7 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     CallReceived,
     HeartbeatReceived,
@@ -46,7 +46,7 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Batch,
     Call,
     Fence,
@@ -59,7 +59,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.domain.model import ProcessState, SupvisorsState
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.keys import KeyStore

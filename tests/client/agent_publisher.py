@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from supvisors.core.outputs import EventGap, Publish
+from supvisors.core.protocol.outputs import EventGap, Publish
 from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,

@@ -16,7 +16,7 @@ import zmq
 
 from supvisors.client import Curve, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.keys import KeyKind, KeyStore, make_pair_file
 from supvisors.publisher import HOST, ClientAuth, CurvePort
 from supvisors.publisher.service import EventService

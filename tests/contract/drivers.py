@@ -35,7 +35,7 @@ from supvisors.bus.nats.transport import HELLO, NatsTransport
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     PeerSnapshot,
     ProcessChanged,
@@ -44,8 +44,8 @@ from supvisors.core.inputs import (
     StreamRecord,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Call, EventHistory, Heartbeat, HistoryQuery, HostSets
-from supvisors.core.messages import CallResult as Outcome
+from supvisors.core.protocol.messages import Call, EventHistory, Heartbeat, HistoryQuery, HostSets
+from supvisors.core.protocol.messages import CallResult as Outcome
 from supvisors.domain.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
 from tests.contract.raw_user import RawUser

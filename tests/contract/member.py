@@ -28,7 +28,7 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.session import BusSession
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     GroupAdded,
     GroupRemoved,
@@ -36,8 +36,8 @@ from supvisors.core.inputs import (
     ProcessChanged,
     TapRecord,
 )
-from supvisors.core.messages import Call, Heartbeat, Request
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import Call, Heartbeat, Request
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     EventGap,
     EventOutput,
@@ -48,8 +48,8 @@ from supvisors.core.outputs import (
     SendCallResult,
     SendHeartbeat,
 )
-from supvisors.core.outputs import SendCall as Ask_
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.outputs import SendCall as Ask_
+from supvisors.core.protocol.records import DesiredState
 from supvisors.domain.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number

@@ -17,7 +17,7 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     HeartbeatReceived,
     PeerSnapshot,
@@ -25,7 +25,7 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import SupvisorsState
 from supvisors.system.log import Log
 

@@ -11,9 +11,9 @@ from supvisors.bus import Interest
 from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.bus.nats.subjects import Subjects
-from supvisors.core.inputs import LeaseResult, NatsLink
-from supvisors.core.messages import LeaseValue
-from supvisors.core.outputs import ReadLease, WriteLease
+from supvisors.core.protocol.inputs import LeaseResult, NatsLink
+from supvisors.core.protocol.messages import LeaseValue
+from supvisors.core.protocol.outputs import ReadLease, WriteLease
 from tests.contract.drivers import Agent, LoopDriver, NatsPuppet
 from tests.journal.harness import RecordingLog
 

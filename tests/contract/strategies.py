@@ -24,7 +24,7 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.validation import CODE_MAX, NUMBER_MAX, PUBLISHED_MAX
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -34,7 +34,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     SupervisordLeaving,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Backup,
     Call,
     CallResult,
@@ -57,7 +57,7 @@ from supvisors.core.messages import (
     RpcAction,
     Vote,
 )
-from supvisors.core.records import Cause, CauseKind, DesiredState, Machine, RulesRecord
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Machine, RulesRecord
 from supvisors.domain.model import (
     PID_STATES,
     ExitFacts,

@@ -31,8 +31,8 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
 )
-from supvisors.core.inputs import PeerSnapshot, ProcessChanged
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import PeerSnapshot, ProcessChanged
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     Fence,
@@ -42,7 +42,7 @@ from supvisors.core.messages import (
     Request,
     Vote,
 )
-from supvisors.core.records import RulesRecord
+from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, SupvisorsState
 from tests.contract.strategies import envelopes
 from tests.fuzz.envelopes import decode_outcome

@@ -19,8 +19,8 @@ from supvisors.bus.zmq.connection_guard import (
     ConnectionGuard,
     LocalUserAuthenticator,
 )
-from supvisors.core.inputs import CallReceived, HeartbeatReceived
-from supvisors.core.messages import Call, Heartbeat
+from supvisors.core.protocol.inputs import CallReceived, HeartbeatReceived
+from supvisors.core.protocol.messages import Call, Heartbeat
 from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver
 from tests.contract.test_mesh import TICK, Linked

@@ -33,7 +33,7 @@ from supvisors.bus.stream import (
     OUTBOX_RECORDS_MAX,
     PAST_BOOTS_MAX,
 )
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     CallReceived,
     CallResultReceived,
     HeartbeatReceived,
@@ -44,7 +44,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     StreamRecordReceived,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     EventHistory,

@@ -26,7 +26,7 @@ from supvisors.bus.codec import (
     TablePart,
 )
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -37,7 +37,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     SupervisordLeaving,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Absence,
     Backup,
     Batch,
@@ -62,7 +62,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     Cause,

@@ -18,8 +18,8 @@ from supvisors.bus.codec import HeartbeatEnvelope
 from supvisors.bus.flood_limit import MESSAGES_MAX, MUTE_MAX_S, WINDOW_S, FloodLimit
 from supvisors.bus.network_transport import FLOODED
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.inputs import HeartbeatReceived
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.inputs import HeartbeatReceived
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver, MeshPuppet
 from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.bus.codec import Codec, HeartbeatEnvelope, PeerMessageError
 from supvisors.bus.heartbeat_cache import HeartbeatCache
-from supvisors.core.messages import Heartbeat, Vote
+from supvisors.core.protocol.messages import Heartbeat, Vote
 from supvisors.domain.model import SupvisorsState
 
 CODEC = Codec()

@@ -21,8 +21,8 @@ from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
 from supvisors.bus.zmq.sockets import create_socket
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.core.inputs import BusInput, HeartbeatReceived, SnapshotReceived
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.inputs import BusInput, HeartbeatReceived, SnapshotReceived
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import SupvisorsState
 from supvisors.keys import Keys
 from supvisors.system.file_limit import open_files

@@ -10,7 +10,8 @@ import pytest
 
 from supvisors.bus.codec import CallEnvelope, HistoryReply, RecordEnvelope, SnapshotReply
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import (
+from supvisors.core.plausibility import WAIT_MAX_S
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -18,7 +19,7 @@ from supvisors.core.inputs import (
     ProcessChanged,
     ReportsChanged,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Absence,
     Call,
     EventHistory,
@@ -28,8 +29,7 @@ from supvisors.core.messages import (
     RpcAction,
     Vote,
 )
-from supvisors.core.plausibility import WAIT_MAX_S
-from supvisors.core.records import Cause, CauseKind, DesiredState, Machine
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Machine
 from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessInfo, ProcessState
 from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, SELF_FENCE_MAX_S, ProgramReport
 from tests.contract.member import BOOT, NAME, Member

@@ -18,14 +18,14 @@ from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
 from supvisors.bus.zmq.sockets import BATCH, BusPortInUseError, SocketReader, SocketSecurity
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupsReset,
     HeartbeatReceived,
     SnapshotReceived,
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Heartbeat, RosterEntry
+from supvisors.core.protocol.messages import Heartbeat, RosterEntry
 from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
 from supvisors.system.log import Log, line
 from tests.contract.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot

@@ -15,7 +15,7 @@ import pytest
 
 from supvisors.bus import token_bucket
 from supvisors.bus.validation import NAME_LENGTH_MAX
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupsReset,
     HeartbeatReceived,
     SnapshotReceived,

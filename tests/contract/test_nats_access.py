@@ -19,8 +19,8 @@ from supvisors.bus.codec import HeartbeatEnvelope, RelayRequest
 from supvisors.bus.nats.server_conf import account
 from supvisors.bus.nats.subjects import api
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.inputs import HeartbeatReceived
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.inputs import HeartbeatReceived
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC
 from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts

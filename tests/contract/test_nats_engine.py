@@ -21,8 +21,8 @@ from supvisors.bus.nats.server_errors import WARNINGS_MAX, NatsWarnings
 from supvisors.bus.nats.subjects import api, name_of, token_of
 from supvisors.bus.nats.transport import PART
 from supvisors.cli.demo.servers import NatsServers, ServerEndpoint
-from supvisors.core.inputs import HeartbeatReceived, NatsLink
-from supvisors.core.messages import LeaseValue
+from supvisors.core.protocol.inputs import HeartbeatReceived, NatsLink
+from supvisors.core.protocol.messages import LeaseValue
 from tests.contract.drivers import CODEC
 from tests.contract.nats_hosts import NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser

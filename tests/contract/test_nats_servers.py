@@ -11,7 +11,7 @@ import pytest
 from supvisors.bus.nats import connection
 from supvisors.bus.nats.server_pool import ServerPool
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.inputs import HeartbeatReceived
+from supvisors.core.protocol.inputs import HeartbeatReceived
 from tests.contract.nats_hosts import NatsHost, NatsHosts
 from tests.live.nats_setup import servers
 

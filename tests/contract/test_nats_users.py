@@ -15,9 +15,9 @@ import pytest
 from supvisors.bus.nats.server_conf import READER_API_PREFIX, Role
 from supvisors.bus.nats.subjects import api
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.inputs import TableStreamRead
-from supvisors.core.messages import Version
-from supvisors.core.outputs import ReadTableStream
+from supvisors.core.protocol.inputs import TableStreamRead
+from supvisors.core.protocol.messages import Version
+from supvisors.core.protocol.outputs import ReadTableStream
 from tests.contract.nats_hosts import DIRECTORS, NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser
 from tests.live.harness import TIMEOUT_S

@@ -7,7 +7,6 @@ import time
 import pytest
 
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.messages import Absence, Fence
 from supvisors.core.plausibility import (
     CENTURY_NS,
     DAY_NS,
@@ -15,7 +14,8 @@ from supvisors.core.plausibility import (
     is_plausible_counter,
     is_plausible_timestamp,
 )
-from supvisors.core.records import Cause, DesiredState
+from supvisors.core.protocol.messages import Absence, Fence
+from supvisors.core.protocol.records import Cause, DesiredState
 
 NOW_NS = time.time_ns()
 

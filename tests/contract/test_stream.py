@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.stream import StreamOutbox
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     HeartbeatReceived,
     PeerSnapshot,
@@ -23,7 +23,7 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import MemoryDriver, changed, make_snapshot
 from tests.memory_bus import WAITING_MAX, MemoryTransport

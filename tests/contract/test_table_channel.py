@@ -7,8 +7,8 @@ import pytest
 from supvisors.bus.codec import REQUEST_BYTES_MAX, STREAM_BYTES_MAX, Codec
 from supvisors.bus.table_channel import TableChannel
 from supvisors.bus.validation import NAME_LENGTH_MAX, NUMBER_MAX
-from supvisors.core.inputs import TableMessageReceived
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import TableMessageReceived
+from supvisors.core.protocol.messages import (
     NO_VERSION,
     Batch,
     TableFetch,
@@ -19,7 +19,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     Cause,

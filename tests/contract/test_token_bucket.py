@@ -8,8 +8,8 @@ from supvisors.bus import token_bucket
 from supvisors.bus.codec import STREAM_BYTES_MAX, Codec, HeartbeatEnvelope, RecordEnvelope
 from supvisors.bus.session import BusSession
 from supvisors.bus.token_bucket import BURST_BYTES, BYTES_PER_S, TokenBucket
-from supvisors.core.inputs import GroupsReset, ProcessChanged
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.inputs import GroupsReset, ProcessChanged
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
 
 NOW_MS = 1_800_000_000_000

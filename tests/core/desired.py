@@ -11,14 +11,14 @@ from supvisors.core.cluster.coordinator import Coordinator, Mastership
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.inputs import ReportsChanged
-from supvisors.core.messages import Digests
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.instructions import HostInstructions
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import InstructPlugin, Output
+from supvisors.core.protocol.inputs import ReportsChanged
+from supvisors.core.protocol.messages import Digests
+from supvisors.core.protocol.outputs import InstructPlugin, Output
+from supvisors.core.protocol.records import Assignment, Cause, CauseKind, DesiredState, RunRecord
 from supvisors.core.publication import StatusPublisher
-from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, RunRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_table import AddressTable

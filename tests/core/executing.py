@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from supvisors.core.inputs import LocalResult, MasterRequest
-from supvisors.core.messages import Request, RequestAction
-from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal
+from supvisors.core.protocol.inputs import LocalResult, MasterRequest
+from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.protocol.outputs import CompleteRequest, InstructPlugin, Output, RunLocal
 from supvisors.domain.model import BY_COMMAND
 from supvisors.domain.model import ProcessState as S
 from tests.core.linked import LinkedCluster

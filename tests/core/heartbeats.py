@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from supvisors.core.messages import AbsentPeer, Heartbeat
+from supvisors.core.protocol.messages import AbsentPeer, Heartbeat
 
 
 def named(text: str, addresses: Sequence[str]) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from typing import Final
 
 from supvisors.bus.codec import Codec, HeartbeatEnvelope
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     CallResultReceived,
     HeartbeatReceived,
     Input,
@@ -25,7 +25,7 @@ from supvisors.core.inputs import (
     TableMessageReceived,
     Wake,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     CallResult,
     Digests,
     Heartbeat,
@@ -35,7 +35,7 @@ from supvisors.core.messages import (
     TableState,
     Vote,
 )
-from supvisors.core.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
+from supvisors.core.protocol.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
 from supvisors.domain.model import (
     ApplicationRule,
     ProcessInfo,

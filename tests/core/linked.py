@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from supvisors.bus.validation import check_snapshot
 from supvisors.core import ClusterView, Core, CoreOptions, Policy
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     CallReceived,
     CallResultReceived,
     HeartbeatReceived,
@@ -21,8 +21,8 @@ from supvisors.core.inputs import (
     TableMessageReceived,
     Wake,
 )
-from supvisors.core.messages import Digests, Request, RosterEntry
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import Digests, Request, RosterEntry
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     CompleteRequest,
     FetchStream,

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from supvisors.core import Core, CoreOptions, PeerLimits, Policy
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     CallResultReceived,
     Input,
     LocalResult,
@@ -15,9 +15,15 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.messages import CallResult, Heartbeat, Request, RequestAction, Vote
-from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal, SendCall
-from supvisors.core.records import RulesRecord
+from supvisors.core.protocol.messages import CallResult, Heartbeat, Request, RequestAction, Vote
+from supvisors.core.protocol.outputs import (
+    CompleteRequest,
+    InstructPlugin,
+    Output,
+    RunLocal,
+    SendCall,
+)
+from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import IntentState, ProcessExplanation
 from supvisors.domain.model import (

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from supvisors.core import Core, CoreOptions, PeerLimits
-from supvisors.core.inputs import Input, LeaseResult, NatsLink, Started
-from supvisors.core.messages import Heartbeat, LeaseValue
-from supvisors.core.outputs import LeaseOutput, Output, ReadLease, TableStreamOutput
+from supvisors.core.protocol.inputs import Input, LeaseResult, NatsLink, Started
+from supvisors.core.protocol.messages import Heartbeat, LeaseValue
+from supvisors.core.protocol.outputs import LeaseOutput, Output, ReadLease, TableStreamOutput
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.domain.model import SupvisorsState, Topology
 from tests.core.stage import LOCAL, USUAL, Peer, Stage

@@ -8,7 +8,8 @@ from typing import Any
 
 from supvisors.core import Core, CoreOptions, PeerLimits
 from supvisors.core.clock import Clock
-from supvisors.core.inputs import (
+from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.inputs import (
     HeartbeatReceived,
     Input,
     LocalTick,
@@ -19,7 +20,7 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
     TableMessageReceived,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     NO_VERSION,
     Digests,
     Fence,
@@ -29,8 +30,7 @@ from supvisors.core.messages import (
     TableUpdate,
     Vote,
 )
-from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import LogEntry, Output, Publish, SendTableMessage
+from supvisors.core.protocol.outputs import LogEntry, Output, Publish, SendTableMessage
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.shared import Shared

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from supvisors.core import Core, CoreOptions, PeerLimits
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -26,8 +26,8 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.messages import Heartbeat
-from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.core.protocol.messages import Heartbeat
+from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import (
     BY_COMMAND,
     Body,

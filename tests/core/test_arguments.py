@@ -8,10 +8,10 @@ import pytest
 
 from supvisors.bus.validation import InvalidValueError, check_call
 from supvisors.core import Policy
-from supvisors.core.inputs import CallReceived, DirectCommand
-from supvisors.core.messages import Call, Request, RequestAction
-from supvisors.core.outputs import RunLocal, SendCallResult
-from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.core.protocol.inputs import CallReceived, DirectCommand
+from supvisors.core.protocol.messages import Call, Request, RequestAction
+from supvisors.core.protocol.outputs import RunLocal, SendCallResult
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.domain.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.messages import RequestAction
+from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import (
     ConciliationStrategy,
     ProcessRule,

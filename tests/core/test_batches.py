@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.core.inputs import Wake
-from supvisors.core.messages import Vote
+from supvisors.core.protocol.inputs import Wake
+from supvisors.core.protocol.messages import Vote
 from tests.core.stage import LOCAL, Stage, reasons, stage
 from tests.core.taps import tap
 

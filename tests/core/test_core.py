@@ -7,14 +7,14 @@ from typing import Literal
 import pytest
 
 from supvisors.core import Core
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     AgentLeaving,
     Input,
     ProcessChanged,
     Started,
     Wake,
 )
-from supvisors.core.outputs import LogEntry, Publish, PublishRemoval
+from supvisors.core.protocol.outputs import LogEntry, Publish, PublishRemoval
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import (
     AddressState,

@@ -11,10 +11,10 @@ import pytest
 
 from supvisors.core import Core, Policy
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
-from supvisors.core.inputs import Input
-from supvisors.core.messages import Request, RequestAction
 from supvisors.core.orchestration.requests import RequestRejectedError
-from supvisors.core.outputs import Output
+from supvisors.core.protocol.inputs import Input
+from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.protocol.outputs import Output
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,

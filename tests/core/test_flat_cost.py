@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from supvisors.core.orchestration.sender import CALLS_MAX
-from supvisors.core.outputs import Output
+from supvisors.core.protocol.outputs import Output
 from supvisors.core.reconciler.observe import observe
 from tests.core.large import PROCESSES, LargeCluster
 

@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.agent.handlers.queries import metrics
 from supvisors.core import Core
-from supvisors.core.inputs import Input
+from supvisors.core.protocol.inputs import Input
 from supvisors.domain.model import ApplicationStatus, Body, HealthStatus, ProcessRule
 from supvisors.domain.model import HealthState as H
 from supvisors.domain.model import ProcessState as S

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.core import ClusterView, Core, CoreOptions
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     Input,
     LocalTick,
     ProcessChanged,
@@ -20,7 +20,7 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.outputs import Output
+from supvisors.core.protocol.outputs import Output
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import LostHostState, Process

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.messages import HostLost, RequestAction, Vote
-from supvisors.core.outputs import FetchStream
-from supvisors.core.records import Assignment, RunRecord
+from supvisors.core.protocol.messages import HostLost, RequestAction, Vote
+from supvisors.core.protocol.outputs import FetchStream
+from supvisors.core.protocol.records import Assignment, RunRecord
 from supvisors.domain.model import ProcessInfo
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import Phase

@@ -24,9 +24,9 @@ from supvisors.agent.handlers import (
     perform,
 )
 from supvisors.agent.tap_frames import CallFrame, decode_command
-from supvisors.core.inputs import Started
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import CompleteRequest
+from supvisors.core.protocol.inputs import Started
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ApplicationRule
 from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.forwarding import PendingCalls

@@ -26,9 +26,15 @@ from supvisors.bus.codec import Codec, Envelope, HeartbeatEnvelope, PeerMessageE
 from supvisors.bus.network_transport import NetworkTransport
 from supvisors.bus.session import BusSession
 from supvisors.config import Settings
-from supvisors.core.inputs import GroupAdded, GroupRemoved, GroupsReset, LocalTick, ReportsChanged
-from supvisors.core.messages import Call, CallResult, HistoryQuery, HostSets, NameClaim
-from supvisors.core.records import Machine
+from supvisors.core.protocol.inputs import (
+    GroupAdded,
+    GroupRemoved,
+    GroupsReset,
+    LocalTick,
+    ReportsChanged,
+)
+from supvisors.core.protocol.messages import Call, CallResult, HistoryQuery, HostSets, NameClaim
+from supvisors.core.protocol.records import Machine
 from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run
 from supvisors.journal.outbox import EventOutbox

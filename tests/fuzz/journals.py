@@ -10,7 +10,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from supvisors.core.messages import EventHistory, HistoryQuery
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery
 from supvisors.journal.recall import recall
 from tests.contract.anything import EXTREMES, Anything
 from tests.fuzz.target import FuzzTarget, mutate

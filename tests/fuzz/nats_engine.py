@@ -21,9 +21,9 @@ from supvisors.bus.codec import Envelope
 from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.bus.nats.subjects import Subjects
-from supvisors.core.inputs import LeaseResult
-from supvisors.core.messages import HistoryQuery, LeaseValue
-from supvisors.core.outputs import ReadLease, WriteLease
+from supvisors.core.protocol.inputs import LeaseResult
+from supvisors.core.protocol.messages import HistoryQuery, LeaseValue
+from supvisors.core.protocol.outputs import ReadLease, WriteLease
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal.outbox import read_history
 from supvisors.wire.dialect2 import encode_record

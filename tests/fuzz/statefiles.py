@@ -14,8 +14,8 @@ from typing import Any, Final
 import msgspec
 import zmq
 
-from supvisors.core.messages import Absence, Fence
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.messages import Absence, Fence
+from supvisors.core.protocol.records import DesiredState
 from supvisors.keys import KeysError, KeyStore
 from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, INTENTS, RecordKind
 from supvisors.storage.saved_records import SavedRecords

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 
+from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.reconcile import reconcile
-from supvisors.core.records import CauseKind
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from tests.golden.steps import Reconcile
 from tests.golden.world import Program, ViolationError, World

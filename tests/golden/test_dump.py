@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Application, Cluster, Host, Slot
-from supvisors.core.records import ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.domain.model import ApplicationRule, ProcessRule
 from supvisors.dump import Dump, DumpError, read_dump, write_dump
 

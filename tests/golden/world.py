@@ -12,8 +12,8 @@ from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal, TypeVar
 
+from supvisors.core.protocol.records import RULES, ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Application, Cluster, Command, Host, HostState, Slot
-from supvisors.core.records import RULES, ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,

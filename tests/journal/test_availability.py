@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from supvisors.agent.handlers import CommandContext, CommandRejectedError, perform
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ApplicationState, ApplicationStatus
 from supvisors.journal import Journal
 from supvisors.journal.availability import PERIOD_MS, Availability, Durations

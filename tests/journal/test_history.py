@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.outputs import LogEntry, LogValue
+from supvisors.core.protocol.outputs import LogEntry, LogValue
 from supvisors.journal import HISTORY_ENTRIES_MAX
 from supvisors.journal.system_history import REPEAT_GAP_MS, REPEATS_MAX, SystemHistory
 from tests.journal.harness import JournalHarness

@@ -16,8 +16,8 @@ from supvisors.bus.nats import jetstream
 from supvisors.bus.nats.connection import NatsOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.messages import HistoryQuery, PublishedEvent
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.messages import HistoryQuery, PublishedEvent
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ProcessEvent, ProcessState
 from supvisors.journal import outbox
 from supvisors.journal.outbox import EventOutbox, read_history

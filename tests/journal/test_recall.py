@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessState
 from supvisors.journal import recall
 from supvisors.wire import encode

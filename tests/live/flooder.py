@@ -16,8 +16,8 @@ import zmq
 
 from supvisors.bus.codec import Codec, HeartbeatEnvelope, RecordEnvelope
 from supvisors.bus.endpoint import REQUEST_PORT_OFFSET
-from supvisors.core.inputs import ProcessChanged
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.inputs import ProcessChanged
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.domain.model import ProcessState, SupvisorsState
 
 HOST = "127.0.0.1"

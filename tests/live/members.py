@@ -28,7 +28,7 @@ from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.config import Settings, digests, parse_settings, shared_options
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     Input,
     LocalResult,
     LocalTick,
@@ -38,8 +38,8 @@ from supvisors.core.inputs import (
     Started,
     Wake,
 )
-from supvisors.core.messages import Digests, EventHistory, HistoryQuery, PublishedEvent
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import Digests, EventHistory, HistoryQuery, PublishedEvent
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     FetchStream,
     Output,

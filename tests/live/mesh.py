@@ -31,9 +31,9 @@ from supvisors.cli.conf.section import settings_of
 from supvisors.cli.conf.supervisor_conf import read
 from supvisors.config import Settings, digests
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
-from supvisors.core.messages import Digests
-from supvisors.core.outputs import FetchStream, SendHeartbeat, SendTableMessage
+from supvisors.core.protocol.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
+from supvisors.core.protocol.messages import Digests
+from supvisors.core.protocol.outputs import FetchStream, SendHeartbeat, SendTableMessage
 from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.keys import Keys, KeyStore
 from supvisors.system.file_limit import raise_limit

@@ -16,7 +16,7 @@ from nats.aio.client import Client
 from supvisors.bus.codec import CallEnvelope, CallResultEnvelope, Codec, HeartbeatEnvelope
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.cli.demo.servers import NatsServers
-from supvisors.core.messages import Call, CallResult, PublishedEvent, Vote
+from supvisors.core.protocol.messages import Call, CallResult, PublishedEvent, Vote
 from supvisors.journal.recall import event_of
 from supvisors.wire.dialect2_decode import decode_records
 from tests.live.harness import TIMEOUT_S

@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.records import DesiredState
 from supvisors.storage.table_file import TableFile
 from tests.live.cluster import Cluster
 from tests.live.harness import wait_for

@@ -15,8 +15,8 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.core.inputs import BusInput, HeartbeatReceived, PeerSnapshot
-from supvisors.core.messages import Heartbeat, Vote
+from supvisors.core.protocol.inputs import BusInput, HeartbeatReceived, PeerSnapshot
+from supvisors.core.protocol.messages import Heartbeat, Vote
 from supvisors.domain.model import SupvisorsState
 from supvisors.system.log import Log
 from tests.live.cluster import QUICK, Cluster, now

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.messages import HostLost
-from supvisors.core.records import HostRecord
+from supvisors.core.protocol.messages import HostLost
+from supvisors.core.protocol.records import HostRecord
 from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.domain.runs import PROGRAMS_MAX
 from supvisors.storage.record_file import REPORTS, StateFile

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,

@@ -16,7 +16,7 @@ from msgspec import structs
 from playwright.sync_api import Browser, BrowserContext, expect
 
 from supvisors.api.roles import Role
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,

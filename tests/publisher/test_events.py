@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 import zmq
 
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal
 from supvisors.publisher import HOST, Port

@@ -14,9 +14,9 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import CallReceived, Input, NatsLink
-from supvisors.core.messages import HistoryQuery
-from supvisors.core.outputs import (
+from supvisors.core.protocol.inputs import CallReceived, Input, NatsLink
+from supvisors.core.protocol.messages import HistoryQuery
+from supvisors.core.protocol.outputs import (
     LeaseOutput,
     Output,
     Publish,
@@ -26,7 +26,7 @@ from supvisors.core.outputs import (
     TableStreamOutput,
     WriteLease,
 )
-from supvisors.core.records import HostRecord
+from supvisors.core.protocol.records import HostRecord
 from supvisors.domain.model import Topology
 from tests.memory_bus import DeliveryRule, Network, NetworkReceiver, Schedule
 from tests.sim.faults import Plan

@@ -9,9 +9,9 @@ from typing import Final
 
 from supvisors.bus import LocalAgent
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
-from supvisors.core.messages import HostLost
-from supvisors.core.outputs import (
+from supvisors.core.protocol.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
+from supvisors.core.protocol.messages import HostLost
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     FetchStream,
     Output,

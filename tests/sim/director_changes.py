@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from random import Random
 from typing import Final
 
-from supvisors.core.outputs import DirectorsChanged, Output, SendHeartbeat
-from supvisors.core.records import DirectorRecord
+from supvisors.core.protocol.outputs import DirectorsChanged, Output, SendHeartbeat
+from supvisors.core.protocol.records import DirectorRecord
 from supvisors.domain.model import Topology
 from tests.checker.history import History
 from tests.sim.faults import FIRST_FAULT_S, Plan

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from supvisors.core.records import ApplicationRecord, pattern_scope
+from supvisors.core.protocol.records import ApplicationRecord, pattern_scope
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from supvisors.core.inputs import ProcessChanged
-from supvisors.core.outputs import EventGap, FetchStream, Output, Publish
+from supvisors.core.protocol.inputs import ProcessChanged
+from supvisors.core.protocol.outputs import EventGap, FetchStream, Output, Publish
 from supvisors.domain.model import ProcessEvent
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError

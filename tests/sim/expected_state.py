@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import zip_longest
 
 from supvisors.core import ClusterView
-from supvisors.core.messages import Vote
+from supvisors.core.protocol.messages import Vote
 from supvisors.core.reconciler.model import Reason, Slot, State
 from supvisors.core.reconciler.observe import is_stopped_by_operator
 from supvisors.core.view import HELD, ProcessExplanation, replica_name

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from supvisors.core.cluster.liveness_probes import PROBE_TICKS
-from supvisors.core.inputs import HeartbeatReceived, Input, ProbeReport, SetFence, Started
-from supvisors.core.messages import Absence, Fence, Heartbeat
+from supvisors.core.protocol.inputs import HeartbeatReceived, Input, ProbeReport, SetFence, Started
+from supvisors.core.protocol.messages import Absence, Fence, Heartbeat
 from supvisors.domain.model import AddressState
 from tests.core.heartbeats import long_form
 from tests.sim.faults import Plan

@@ -15,7 +15,7 @@ from typing import Final, Literal, Protocol
 from supvisors.bus import Interest, LocalAgent
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     AgentLeaving,
     BusInput,
     Input,
@@ -28,7 +28,7 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Absence,
     Digests,
     EventHistory,
@@ -39,7 +39,7 @@ from supvisors.core.messages import (
     RosterEntry,
     Vote,
 )
-from supvisors.core.outputs import (
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     CutLink,
     DirectorsChanged,
@@ -75,7 +75,7 @@ from supvisors.core.outputs import (
     WriteLease,
     WriteTableStream,
 )
-from supvisors.core.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
+from supvisors.core.protocol.records import NO_STORED_RULES, DesiredState, DirectorRecord, Machine
 from supvisors.domain.model import HealthState, ProcessInfo, Topology
 from supvisors.journal.recall import EventRing
 from tests.checker.history import Configuration, Ending, FaultKind, History

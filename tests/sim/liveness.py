@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import HolderResponded, ProbeReport
-from supvisors.core.outputs import ProbeTarget
+from supvisors.core.protocol.inputs import HolderResponded, ProbeReport
+from supvisors.core.protocol.outputs import ProbeTarget
 from tests.sim.host import Agent, Host
 from tests.sim.scheduler import Scheduler
 

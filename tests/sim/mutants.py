@@ -12,7 +12,7 @@ from operator import attrgetter
 from typing import Any
 
 from supvisors.core import ClusterView, Core, CoreOptions
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     DirectCommand,
     Input,
     LocalResult,
@@ -21,16 +21,16 @@ from supvisors.core.inputs import (
     ProcessChanged,
     Started,
 )
-from supvisors.core.messages import Request, SavedTable
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import Request, SavedTable
+from supvisors.core.protocol.outputs import (
     CompleteRequest,
     InstructPlugin,
     Output,
     RunLocal,
     SendCall,
 )
+from supvisors.core.protocol.records import NO_CAUSE, RULES, CauseKind
 from supvisors.core.reconciler.model import Slot
-from supvisors.core.records import NO_CAUSE, RULES, CauseKind
 from supvisors.core.rulebook import RuleBook
 from supvisors.domain.model import (
     ApplicationRule,

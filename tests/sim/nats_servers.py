@@ -14,9 +14,9 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import HistoryReceived, Input, LeaseResult, NatsLink
-from supvisors.core.messages import EventHistory, HistoryQuery, LeaseValue
-from supvisors.core.outputs import LeaseOutput, Publish, TableStreamOutput, WriteLease
+from supvisors.core.protocol.inputs import HistoryReceived, Input, LeaseResult, NatsLink
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery, LeaseValue
+from supvisors.core.protocol.outputs import LeaseOutput, Publish, TableStreamOutput, WriteLease
 from supvisors.journal.recall import EventRing
 from tests.sim import storage
 from tests.sim.faults import SERVERS

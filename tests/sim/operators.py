@@ -10,9 +10,9 @@ from typing import Final
 
 from supvisors.agent import handlers
 from supvisors.agent.handlers.context import CheckedRules
-from supvisors.core.inputs import MasterRequest, RequestId
-from supvisors.core.outputs import CompleteRequest
-from supvisors.core.records import RulesRecord
+from supvisors.core.protocol.inputs import MasterRequest, RequestId
+from supvisors.core.protocol.outputs import CompleteRequest
+from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 from tests.checker.history import Action, Command, History, Result, application_of
 from tests.checker.slots import APPLICATION_ACTIONS

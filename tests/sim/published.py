@@ -13,7 +13,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from supvisors.core.iteration import CONFIRM_TIMEOUT_S
-from supvisors.core.outputs import Output, Publish
+from supvisors.core.protocol.outputs import Output, Publish
 from supvisors.domain.model import (
     FAILED_HEALTH,
     PRESENT_STATES,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupsReset,
     HeartbeatReceived,
@@ -17,8 +17,8 @@ from supvisors.core.inputs import (
     Started,
     StreamRecordReceived,
 )
-from supvisors.core.messages import EventHistory, Fence, Heartbeat, HostLost, Vote
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import EventHistory, Fence, Heartbeat, HostLost, Vote
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     EventGap,
     FetchHistory,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from supvisors.core.inputs import CallReceived, HeartbeatReceived, Input, NatsLink
-from supvisors.core.messages import HostLost, Vote
-from supvisors.core.outputs import (
+from supvisors.core.protocol.inputs import CallReceived, HeartbeatReceived, Input, NatsLink
+from supvisors.core.protocol.messages import HostLost, Vote
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     Output,
     Publish,

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from supvisors.core.inputs import TableStreamRead, TableStreamWritten
-from supvisors.core.messages import Batch, SavedTable
-from supvisors.core.outputs import ReadTableStream, TableStreamOutput
-from supvisors.core.records import Assignment
+from supvisors.core.protocol.inputs import TableStreamRead, TableStreamWritten
+from supvisors.core.protocol.messages import Batch, SavedTable
+from supvisors.core.protocol.outputs import ReadTableStream, TableStreamOutput
+from supvisors.core.protocol.records import Assignment
 from tests.sim.scheduler import Scheduler
 
 SYNC_S: Final = 0.002

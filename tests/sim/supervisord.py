@@ -13,7 +13,7 @@ from functools import partial
 from random import Random
 from typing import Final, Literal
 
-from supvisors.core.inputs import ProcessChanged, ProcessListLoaded, TapRecord
+from supvisors.core.protocol.inputs import ProcessChanged, ProcessListLoaded, TapRecord
 from supvisors.domain.model import (
     BY_AUTORESTART,
     BY_AUTOSTART,

@@ -8,9 +8,9 @@ from typing import Final
 import pytest
 
 from supvisors.core import PeerLimits
-from supvisors.core.inputs import Input, MasterRequest
-from supvisors.core.messages import Request, RequestAction
-from supvisors.core.outputs import CompleteRequest, Output
+from supvisors.core.protocol.inputs import Input, MasterRequest
+from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.protocol.outputs import CompleteRequest, Output
 from supvisors.domain.model import (
     AddressState,
     ApplicationRule,

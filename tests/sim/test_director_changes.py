@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.inputs import Input, MasterRequest, RecoverQuorum
-from supvisors.core.messages import Request, RequestAction
-from supvisors.core.outputs import CompleteRequest, Output
-from supvisors.core.records import DIRECTORS_KEY
+from supvisors.core.protocol.inputs import Input, MasterRequest, RecoverQuorum
+from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.protocol.outputs import CompleteRequest, Output
+from supvisors.core.protocol.records import DIRECTORS_KEY
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
 from tests.checker.history import NEVER
 from tests.sim.faults import NAMES, Plan

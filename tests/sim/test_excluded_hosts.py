@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from supvisors.core.inputs import MasterRequest, SetFence
-from supvisors.core.messages import Request
-from supvisors.core.records import HostRecord
+from supvisors.core.protocol.inputs import MasterRequest, SetFence
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.records import HostRecord
 from tests.sim.test_clones import DIRECTORS, NATS, Cluster, agent_of, runs_db
 
 

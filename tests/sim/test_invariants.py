@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import HeartbeatReceived, Input, SnapshotReceived
-from supvisors.core.messages import Vote
-from supvisors.core.outputs import Output, Publish, SendHeartbeat
+from supvisors.core.protocol.inputs import HeartbeatReceived, Input, SnapshotReceived
+from supvisors.core.protocol.messages import Vote
+from supvisors.core.protocol.outputs import Output, Publish, SendHeartbeat
 from supvisors.core.view import Statuses
 from supvisors.domain.model import (
     AddressState,

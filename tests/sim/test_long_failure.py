@@ -12,8 +12,8 @@ import pytest
 
 from supvisors.core import Core, PeerLimits
 from supvisors.core.health import group_problems
-from supvisors.core.inputs import Input
-from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.core.protocol.inputs import Input
+from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import ApplicationRule, ProcessStatus
 from supvisors.journal.system_history import SystemHistory
 from tests.checker.builder import rule

@@ -9,7 +9,7 @@ from typing import Final
 import pytest
 
 from supvisors.core import Core
-from supvisors.core.records import NO_CAUSE
+from supvisors.core.protocol.records import NO_CAUSE
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.runtime import run_tracker

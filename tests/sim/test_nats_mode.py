@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.core.inputs import Input, NatsLink, SnapshotReceived, Wake
-from supvisors.core.outputs import Output
+from supvisors.core.protocol.inputs import Input, NatsLink, SnapshotReceived, Wake
+from supvisors.core.protocol.outputs import Output
 from supvisors.domain.model import AddressState, ApplicationRule, ProcessRule, Topology
 from tests.checker.history import Action
 from tests.sim.faults import NAMES, Fault, Plan

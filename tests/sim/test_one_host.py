@@ -10,8 +10,8 @@ import pytest
 
 from supvisors.agent import handlers
 from supvisors.core import PeerLimits
-from supvisors.core.inputs import Input
-from supvisors.core.outputs import CompleteRequest, Output
+from supvisors.core.protocol.inputs import Input
+from supvisors.core.protocol.outputs import CompleteRequest, Output
 from supvisors.domain.model import (
     ApplicationRule,
     ProcessRule,

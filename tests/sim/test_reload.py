@@ -8,7 +8,7 @@ from typing import Final
 
 import pytest
 
-from supvisors.core.records import NO_STORED_RULES
+from supvisors.core.protocol.records import NO_STORED_RULES
 from tests.sim.baseline import expected_failures
 from tests.sim.host import Agent, Host
 from tests.sim.runs import WORLDS, run_world

@@ -14,7 +14,7 @@ from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.bus.nats.table_stream import TableStream
 from supvisors.core import PeerLimits
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     Input,
     RecoverQuorum,
     TableStreamLost,
@@ -22,8 +22,8 @@ from supvisors.core.inputs import (
     TableStreamWritten,
     Wake,
 )
-from supvisors.core.outputs import Output, SaveTable, SendTableMessage, TableStreamOutput
-from supvisors.core.records import ApplicationRecord
+from supvisors.core.protocol.outputs import Output, SaveTable, SendTableMessage, TableStreamOutput
+from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.domain.model import Topology
 from supvisors.system.log import Log

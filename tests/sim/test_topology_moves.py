@@ -8,7 +8,7 @@ from itertools import permutations
 
 import pytest
 
-from supvisors.core.records import ApplicationRecord
+from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.domain.model import (
     AddressState,
     ApplicationRule,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from supvisors.core.inputs import Input
-from supvisors.core.outputs import LogEntry, Output
+from supvisors.core.protocol.inputs import Input
+from supvisors.core.protocol.outputs import LogEntry, Output
 from tests.sim.short import short
 
 

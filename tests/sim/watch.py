@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import permutations
 from typing import Final
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     HeartbeatReceived,
     Input,
     ProcessChanged,
@@ -22,8 +22,8 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
     TableSaved,
 )
-from supvisors.core.messages import Vote
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import Vote
+from supvisors.core.protocol.outputs import (
     DirectorsChanged,
     Output,
     Publish,

@@ -14,9 +14,9 @@ from typing import Final
 
 from supvisors.core import Core
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.inputs import Input, SetFence
-from supvisors.core.messages import HostLost
-from supvisors.core.outputs import AppendRecord, CompleteRequest, Output, Publish
+from supvisors.core.protocol.inputs import Input, SetFence
+from supvisors.core.protocol.messages import HostLost
+from supvisors.core.protocol.outputs import AppendRecord, CompleteRequest, Output, Publish
 from supvisors.domain.model import AddressState, AddressStatus, Topology
 from tests.checker import history as recorded
 from tests.checker.check import check

@@ -20,7 +20,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port, port

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.messages import Fence
+from supvisors.core.protocol.messages import Fence
 from supvisors.storage import background_save as module
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile

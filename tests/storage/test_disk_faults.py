@@ -18,7 +18,7 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq import engine as engine_module
 from supvisors.bus.zmq.engine import ZmqEngine
-from supvisors.core.messages import Fence, RosterEntry
+from supvisors.core.protocol.messages import Fence, RosterEntry
 from supvisors.journal import HistoryEntry, Journal, pending_journal, write_buffer
 from supvisors.journal import journal as journal_module
 from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.records import DesiredState
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 

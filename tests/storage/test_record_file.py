@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.core.messages import Fence
+from supvisors.core.protocol.messages import Fence
 from supvisors.storage.record_file import FENCES as KIND
 from supvisors.storage.record_file import FILE_BYTES_MAX, StateError, StateFile
 
@@ -23,7 +23,7 @@ OTHERS = (Fence("beta", 2, False, "alpha"),)
 #: A script that saves fences and is killed when it calls the given `os` function.
 KILLED = """
 import os, signal, sys
-from supvisors.core.messages import Fence
+from supvisors.core.protocol.messages import Fence
 from supvisors.storage.record_file import FENCES as KIND
 from supvisors.storage.record_file import StateFile
 def killed(*_, **__):

@@ -24,7 +24,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent import backup_file
-from supvisors.core.records import Assignment
+from supvisors.core.protocol.records import Assignment
 from supvisors.domain.runs import Phase
 from supvisors.journal.spool import parse_item
 from supvisors.keys.store import KeyStore

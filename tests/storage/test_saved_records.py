@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import Started
-from supvisors.core.messages import Absence, Fence
-from supvisors.core.records import Cause, DesiredState
+from supvisors.core.protocol.inputs import Started
+from supvisors.core.protocol.messages import Absence, Fence
+from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, StateFile
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.messages import Batch, SavedTable, Version, Vote
-from supvisors.core.records import ApplicationRecord, Cause, DesiredState, HostRecord
+from supvisors.core.protocol.messages import Batch, SavedTable, Version, Vote
+from supvisors.core.protocol.records import ApplicationRecord, Cause, DesiredState, HostRecord
 from supvisors.storage.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
 from supvisors.storage.table_format import TableFormatError
 from supvisors.system.log import Log

@@ -13,8 +13,8 @@ from random import Random
 from typing import Final
 
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.inputs import Input, SetFence
-from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.core.protocol.inputs import Input, SetFence
+from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
 from tests.memory_bus import Network
 from tests.sim.host import Agent, Host, Setting

@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from typing import Literal, Protocol, cast
 
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import AgentLeaving, Input, Started, Wake
-from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.core.protocol.inputs import AgentLeaving, Input, Started, Wake
+from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,

@@ -21,7 +21,7 @@ from msgspec import structs
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
-from supvisors.core.outputs import EventGap, EventOutput, Publish
+from supvisors.core.protocol.outputs import EventGap, EventOutput, Publish
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port

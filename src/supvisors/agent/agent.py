@@ -45,7 +45,7 @@ from supvisors.bus.engine import EventStore
 from supvisors.bus.validation import is_valid_saved_report
 from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     AgentLeaving,
     ExtraArgsChanged,
     Input,
@@ -57,8 +57,8 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import (
     CompleteRequest,
     DirectorsChanged,
     EventOutput,
@@ -71,7 +71,7 @@ from supvisors.core.outputs import (
     RunLocal,
     SaveTable,
 )
-from supvisors.core.records import DirectorRecord
+from supvisors.core.protocol.records import DirectorRecord
 from supvisors.core.view import ProcessExplanation
 from supvisors.domain.model import ProcessInfo, ProcessState, Topology
 from supvisors.domain.runs import Instructions

@@ -12,11 +12,11 @@ import msgspec
 
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.bus.validation import InvalidValueError, check_backup
-from supvisors.core.messages import Backup
 from supvisors.core.operators.backups import Backups, RestorePlan
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.plausibility import is_plausible_backup
-from supvisors.core.records import without_defaults
+from supvisors.core.protocol.messages import Backup
+from supvisors.core.protocol.records import without_defaults
 
 FORMAT: Final = "supvisors-backup"
 VERSION: Final = 1

@@ -14,8 +14,8 @@ from supvisors.agent.forked import ForkedWorker
 from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role, redact
 from supvisors.api.table import SPECS
-from supvisors.core.inputs import Input, MasterRequest, RemoteQuery, RequestId
-from supvisors.core.outputs import CompleteRequest
+from supvisors.core.protocol.inputs import Input, MasterRequest, RemoteQuery, RequestId
+from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ProcessState
 from supvisors.storage.saved_records import SavedRecords
 

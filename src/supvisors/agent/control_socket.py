@@ -31,7 +31,7 @@ from supvisors.api.control_socket import (
     SummaryUpdate,
 )
 from supvisors.api.table import ROUTED
-from supvisors.core.outputs import LogEntry
+from supvisors.core.protocol.outputs import LogEntry
 from supvisors.runtime.run_directory import locate
 
 #: The fraction of CPU time for computing cluster summaries, and the minimum interval between two.

@@ -11,7 +11,7 @@ from dataclasses import replace
 from supvisors.agent.engines import nats_options
 from supvisors.agent.startup import StartupError
 from supvisors.config import Settings
-from supvisors.core.inputs import PeerSnapshot
+from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.keys import KeysError, KeyStore
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.log import Log

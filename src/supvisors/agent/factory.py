@@ -40,14 +40,14 @@ from supvisors.agent.tap_link import TapLink
 from supvisors.bus import LocalAgent, NatsFact, ResponseCallback
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import Core, CoreOptions, PeerLimits, Policy
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     HolderResponded,
     NatsLink,
     PeerSnapshot,
     ProbeReport,
 )
-from supvisors.core.messages import Digests, HostSets
+from supvisors.core.protocol.messages import Digests, HostSets
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition

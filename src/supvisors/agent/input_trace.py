@@ -11,7 +11,7 @@ import os
 
 import msgspec
 
-from supvisors.core.inputs import Input
+from supvisors.core.protocol.inputs import Input
 
 #: Environment variable of supervisord that names the file.
 TRACE_VARIABLE = "SUPVISORS_TRACE"

@@ -33,8 +33,8 @@ from supvisors.bus.zmq.invitation_port import InvitationPort
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.config import ConfigError, Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
-from supvisors.core.inputs import MasterRequest
-from supvisors.core.messages import Request, RosterEntry
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import Request, RosterEntry
 from supvisors.domain.model import Topology
 from supvisors.keys import Keys
 from supvisors.rules import combine_files, find_files

@@ -17,7 +17,7 @@ from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.cluster.host_names import why_invalid
-from supvisors.core.messages import RosterEntry
+from supvisors.core.protocol.messages import RosterEntry
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
 from supvisors.system.log import Log
 

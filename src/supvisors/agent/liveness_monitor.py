@@ -23,9 +23,9 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.config import PROBE_PORT_OFFSET, AddressEntry, Settings
-from supvisors.core.inputs import HolderResponded, ProbeReport
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import MonitorProbes, ProbeTarget
+from supvisors.core.protocol.inputs import HolderResponded, ProbeReport
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import MonitorProbes, ProbeTarget
 from supvisors.runtime.liveness_probe import ProbeEndpoint, proof, request_proof
 from supvisors.system.log import Log
 

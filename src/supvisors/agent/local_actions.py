@@ -15,9 +15,9 @@ from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.inputs import Input, LocalResult
-from supvisors.core.messages import MaintenanceAction
-from supvisors.core.outputs import RunLocal
+from supvisors.core.protocol.inputs import Input, LocalResult
+from supvisors.core.protocol.messages import MaintenanceAction
+from supvisors.core.protocol.outputs import RunLocal
 from supvisors.system.log import LEVELS, Log
 
 NS_PER_S: Final = 1_000_000_000

@@ -16,7 +16,12 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from supvisors.agent.tap_frames import DoneFrame
-from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
+from supvisors.core.protocol.inputs import (
+    PeerSnapshot,
+    ProcessChanged,
+    ReportsChanged,
+    SupervisordDied,
+)
 from supvisors.domain.model import (
     BY_SELF_FENCE,
     PRESENT_STATES,

@@ -13,9 +13,9 @@ from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.recent import RecentCounts
 from supvisors.bus.session import SUSPENDED
 from supvisors.core import ClusterView
-from supvisors.core.inputs import HistoryReceived
-from supvisors.core.messages import EventHistory, HistoryQuery
-from supvisors.core.outputs import (
+from supvisors.core.protocol.inputs import HistoryReceived
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     BusOutput,
     CutLink,

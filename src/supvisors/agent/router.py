@@ -11,7 +11,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.bus import ResponseCallback
 from supvisors.core import ClusterView
-from supvisors.core.outputs import EventOutput
+from supvisors.core.protocol.outputs import EventOutput
 from supvisors.publisher.service import EventService
 
 

@@ -13,7 +13,7 @@ from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.context import CheckedRules, ProcessNames
 from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
 from supvisors.config import ConfigError, Settings
-from supvisors.core.records import NO_STORED_RULES, RulesRecord
+from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file

@@ -26,9 +26,9 @@ from supvisors.config import (
     locate_in_files,
     parse_settings,
 )
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import DirectorsChanged, PersistRoster
-from supvisors.core.records import DirectorRecord
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import DirectorsChanged, PersistRoster
+from supvisors.core.protocol.records import DirectorRecord
 from supvisors.domain.model import Topology
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY

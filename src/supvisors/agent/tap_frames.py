@@ -13,7 +13,7 @@ import msgspec
 
 from supvisors.api.roles import Role
 from supvisors.config.classic import NO_CONTEXT, ClassicContext
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,

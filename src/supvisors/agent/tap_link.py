@@ -29,7 +29,7 @@ from supvisors.agent.tap_frames import (
     loaded,
     record_input,
 )
-from supvisors.core.inputs import ProcessListLoaded, TapRecord
+from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
 from supvisors.domain.runs import Instructions
 from supvisors.runtime.run_directory import locate
 from supvisors.system.log import Log

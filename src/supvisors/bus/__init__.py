@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     LeaseResult,
     NatsLink,
@@ -20,7 +20,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     TableStreamResult,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     EventHistory,
@@ -30,7 +30,7 @@ from supvisors.core.messages import (
     NameMessage,
     TableMessage,
 )
-from supvisors.core.records import Machine
+from supvisors.core.protocol.records import Machine
 
 
 class StoreError(Exception):

@@ -30,7 +30,7 @@ from supvisors.bus.validation import (
     check_replay_request,
     check_snapshot,
 )
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -40,7 +40,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     SupervisordLeaving,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     EventHistory,
@@ -52,7 +52,7 @@ from supvisors.core.messages import (
     NameClaim,
     NameResponse,
 )
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.records import DesiredState
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
 VERSION: Final = 4

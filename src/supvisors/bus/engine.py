@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from supvisors.bus import Bus
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import LeaseOutput, TableStreamOutput
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
 
 
 class EventStore(Protocol):

@@ -12,7 +12,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from supvisors.bus.codec import Codec, Envelope, HeartbeatEnvelope
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.messages import Heartbeat
 
 #: Every number of at most 15 digits passes the validation.
 _NUMBER: Final = rb"(0|[1-9][0-9]{0,14})"

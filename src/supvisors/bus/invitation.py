@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from supvisors.core.messages import RosterEntry
+from supvisors.core.protocol.messages import RosterEntry
 
 PREFIX: Final = "supvisors1_"
 JOIN_REQUEST_BYTES_MAX: Final = 4096

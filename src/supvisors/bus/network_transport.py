@@ -28,8 +28,8 @@ from supvisors.bus.codec import (
 from supvisors.bus.flood_limit import FloodLimit
 from supvisors.bus.session import BusSession
 from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
-from supvisors.core.inputs import BusInput, LinkCut, StreamRecord
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import BusInput, LinkCut, StreamRecord
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     Heartbeat,

@@ -45,7 +45,15 @@ from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
 from supvisors.bus.table_channel import TableChannel
 from supvisors.bus.token_bucket import TokenBucket
 from supvisors.bus.validation import InvalidValueError, check_host_programs, check_record
-from supvisors.core.inputs import (
+from supvisors.core.plausibility import (
+    are_plausible,
+    are_plausible_reports,
+    is_plausible_counter,
+    is_plausible_run,
+    is_plausible_timestamp,
+    is_plausible_wait,
+)
+from supvisors.core.protocol.inputs import (
     BusInput,
     CallReceived,
     CallResultReceived,
@@ -57,7 +65,7 @@ from supvisors.core.inputs import (
     ReportsChanged,
     StreamRecord,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Call,
     EventHistory,
     Heartbeat,
@@ -69,15 +77,7 @@ from supvisors.core.messages import (
     NameMessage,
     TableMessage,
 )
-from supvisors.core.plausibility import (
-    are_plausible,
-    are_plausible_reports,
-    is_plausible_counter,
-    is_plausible_run,
-    is_plausible_timestamp,
-    is_plausible_wait,
-)
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.records import DesiredState
 
 #: Stands for any sender that is not a known peer.
 UNKNOWN = ""

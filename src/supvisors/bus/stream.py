@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     BusInput,
     HeartbeatReceived,
     PeerSnapshot,
@@ -21,7 +21,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.messages import Heartbeat
 
 #: How many of this agent's records a peer can fetch. A peer that is further behind gets a snapshot.
 OUTBOX_RECORDS_MAX: Final = 2000

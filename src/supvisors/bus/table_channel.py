@@ -7,8 +7,8 @@ from typing import Final
 
 from supvisors.bus.codec import REQUEST_BYTES_MAX, TablePart
 from supvisors.bus.validation import InvalidValueError, check_table_message
-from supvisors.core.inputs import BusInput, TableMessageReceived
-from supvisors.core.messages import TableFetch, TableMessage
+from supvisors.core.protocol.inputs import BusInput, TableMessageReceived
+from supvisors.core.protocol.messages import TableFetch, TableMessage
 from supvisors.storage.table_format import TableFormatError, decode_message, encode_message
 
 #: The room that an envelope needs around its data.

@@ -11,7 +11,8 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from supvisors.core.inputs import (
+from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -21,7 +22,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     TapRecord,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Backup,
     Batch,
     Call,
@@ -42,8 +43,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     ClusterRecord,

@@ -24,7 +24,12 @@ from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.ingest.member_state import MemberState
 from supvisors.core.ingest.peer_streams import PeerStreams
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
-from supvisors.core.inputs import (
+from supvisors.core.iteration import Iteration
+from supvisors.core.operators.backups import Backups
+from supvisors.core.operators.removal import RemovalPreview
+from supvisors.core.orchestrator import Orchestrator, Policy
+from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.inputs import (
     AgentLeaving,
     BusInput,
     CallReceived,
@@ -64,8 +69,7 @@ from supvisors.core.inputs import (
     TapRecord,
     Wake,
 )
-from supvisors.core.iteration import Iteration
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Call,
     CallResult,
     Digests,
@@ -74,11 +78,7 @@ from supvisors.core.messages import (
     LargeCall,
     Request,
 )
-from supvisors.core.operators.backups import Backups
-from supvisors.core.operators.removal import RemovalPreview
-from supvisors.core.orchestrator import Orchestrator, Policy
-from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import (
+from supvisors.core.protocol.outputs import (
     FetchHistory,
     FetchStream,
     Output,

@@ -10,8 +10,9 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     FAILURES,
     IN_PROGRESS,
@@ -30,7 +31,6 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import entries_of, requirements_of, resolve
 from supvisors.core.reconciler.rounds import EVACUATIONS
-from supvisors.core.records import CauseKind
 from supvisors.core.view import ClusterView
 from supvisors.domain.model import (
     FAILED_HEALTH,

@@ -16,8 +16,6 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
-from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery
-from supvisors.core.messages import Call, ClusterStop, Request, Vote
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.removal import HostRemovals
@@ -40,8 +38,9 @@ from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.orchestration.system_stop import SystemStop, ending_after
 from supvisors.core.orchestration.views import Views
 from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_record
-from supvisors.core.reconciler.model import Application, Cluster
-from supvisors.core.records import (
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
+from supvisors.core.protocol.messages import Call, ClusterStop, Request, Vote
+from supvisors.core.protocol.records import (
     ClusterRecord,
     DesiredState,
     Key,
@@ -49,6 +48,7 @@ from supvisors.core.records import (
     is_pattern_scope,
     slot_key,
 )
+from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

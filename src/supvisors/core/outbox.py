@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from supvisors.core.outputs import LogEntry, LogValue, Output
+from supvisors.core.protocol.outputs import LogEntry, LogValue, Output
 
 
 class Outbox:

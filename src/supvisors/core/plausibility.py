@@ -16,8 +16,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.messages import Absence, Backup, Fence, RosterEntry
-from supvisors.core.records import (
+from supvisors.core.protocol.messages import Absence, Backup, Fence, RosterEntry
+from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     ClusterRecord,

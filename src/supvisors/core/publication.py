@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Final
 
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import Publish, PublishRemoval
+from supvisors.core.protocol.outputs import Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import (

@@ -10,9 +10,9 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.diagnosis import diagnose, why_no_master
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
-from supvisors.core.inputs import PeerSnapshot
-from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.orchestrator import Orchestrator
+from supvisors.core.protocol.inputs import PeerSnapshot
+from supvisors.core.protocol.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet

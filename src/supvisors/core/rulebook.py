@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
-from supvisors.core.records import RulesRecord
+from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ApplicationRule, ProcessRule
 
 _NO_APPLICATION_RULE: Final = ApplicationRule()

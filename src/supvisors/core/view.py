@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from supvisors.core.findings import Finding
-from supvisors.core.messages import Absence, Fence
+from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import (

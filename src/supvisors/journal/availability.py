@@ -16,7 +16,7 @@ from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
-from supvisors.core.outputs import EventOutput, Publish, PublishRemoval
+from supvisors.core.protocol.outputs import EventOutput, Publish, PublishRemoval
 from supvisors.domain.model import ApplicationState, ApplicationStatus, HealthLevel
 from supvisors.journal.journal import Journal
 from supvisors.journal.records import AVAILABILITY_WINDOW_MS

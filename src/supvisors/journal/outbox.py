@@ -20,7 +20,7 @@ from supvisors import wire
 from supvisors.bus import ReplaySource, StoreError
 from supvisors.bus.engine import EventStore
 from supvisors.bus.recent import RECENT_S
-from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import BOOT_BYTES

@@ -10,8 +10,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ProcessEvent
 from supvisors.journal import Journal
 from supvisors.wire.dialect2 import RecordMessage

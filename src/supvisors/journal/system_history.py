@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.core.outputs import LogEntry, LogValue
+from supvisors.core.protocol.outputs import LogEntry, LogValue
 from supvisors.domain.model import AddressState, ProcessState
 from supvisors.journal import HistoryEntry, Journal
 from supvisors.journal.records import PROCESS_KIND, BoundedHistory

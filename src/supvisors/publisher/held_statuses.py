@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.core.outputs import EventOutput, Publish, PublishRemoval
+from supvisors.core.protocol.outputs import EventOutput, Publish, PublishRemoval
 from supvisors.domain.model import AddressStatus, ProcessEvent, SupvisorsStatus
 from supvisors.wire.sync.cluster import Key, key_of
 

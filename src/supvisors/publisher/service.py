@@ -13,8 +13,14 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors import wire
-from supvisors.core.messages import EventHistory, HistoryQuery
-from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery
+from supvisors.core.protocol.outputs import (
+    EventGap,
+    EventOutput,
+    EventsBegin,
+    Publish,
+    PublishRemoval,
+)
 from supvisors.domain.model import AddressState, AddressStatus
 from supvisors.journal import Journal, PageRead
 from supvisors.journal.availability import Availability

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,

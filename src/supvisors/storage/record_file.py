@@ -14,8 +14,15 @@ from typing import Any, Final, Generic, Literal, TypeVar
 import msgspec
 
 from supvisors.base.files import UnreadableFileError, read_whole
-from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, LastKnown, RosterEntry
-from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
+from supvisors.core.protocol.messages import (
+    Absence,
+    Checkpoint,
+    Fence,
+    HostLost,
+    LastKnown,
+    RosterEntry,
+)
+from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.model import AlarmStatus
 from supvisors.domain.runs import Instructions
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file

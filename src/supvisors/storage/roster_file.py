@@ -13,8 +13,8 @@ from dataclasses import replace
 
 from supvisors.config import AddressEntry, ConfigProblem, Settings, Where
 from supvisors.config.cluster import MESH
-from supvisors.core.messages import FIRST_STAMP, RosterEntry
-from supvisors.core.records import DirectorRecord, HostRecord, VoterRecord
+from supvisors.core.protocol.messages import FIRST_STAMP, RosterEntry
+from supvisors.core.protocol.records import DirectorRecord, HostRecord, VoterRecord
 from supvisors.storage.record_file import DIRECTORS, ROSTER, StateFile
 from supvisors.storage.table_file import peek_records
 

@@ -6,9 +6,10 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar
 
-from supvisors.core.inputs import Started
-from supvisors.core.messages import Absence, Fence, RosterEntry
-from supvisors.core.outputs import (
+from supvisors.core.plausibility import are_plausible
+from supvisors.core.protocol.inputs import Started
+from supvisors.core.protocol.messages import Absence, Fence, RosterEntry
+from supvisors.core.protocol.outputs import (
     DirectorsChanged,
     Persist,
     PersistAbsences,
@@ -19,8 +20,7 @@ from supvisors.core.outputs import (
     PersistRules,
     RosterChanged,
 )
-from supvisors.core.plausibility import are_plausible
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     NO_STORED_RULES,
     Cause,
     CauseKind,

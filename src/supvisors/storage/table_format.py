@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar, get_args
 
 import msgspec
 
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Batch,
     LargeCall,
     SavedTable,
@@ -25,7 +25,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.records import HostRecord, Machine, TableRecord
+from supvisors.core.protocol.records import HostRecord, Machine, TableRecord
 
 #: The longest JSON that is accepted, which is enough for about 400,000 records.
 JSON_BYTES_MAX: Final = 256 * 1024 * 1024

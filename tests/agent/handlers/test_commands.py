@@ -16,8 +16,8 @@ from supervisor.xmlrpc import Faults
 
 from supvisors.agent.handlers import API_VERSION, COMMANDS, CommandRejectedError, Immediate, perform
 from supvisors.core import ClusterView
-from supvisors.core.inputs import SetAbsence, SetFence
-from supvisors.core.messages import Absence, Fence
+from supvisors.core.protocol.inputs import SetAbsence, SetFence
+from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.view import Intent, PlanStatus
 from supvisors.domain.model import AddressState, AddressStatus
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface

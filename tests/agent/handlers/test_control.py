@@ -14,8 +14,8 @@ from supvisors.agent.handlers import (
     Strategies,
     perform,
 )
-from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
-from supvisors.core.messages import Request
+from supvisors.core.protocol.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
+from supvisors.core.protocol.messages import Request
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent, PlanStatus
 from supvisors.domain.model import (

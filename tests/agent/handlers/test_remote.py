@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.agent.handlers import CommandRejectedError, remote
-from supvisors.core.inputs import RemoteQuery
+from supvisors.core.protocol.inputs import RemoteQuery
 from tests.agent.handlers.contexts import VIEW, WEB_1, context_for
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.agent.relay.messages import FeedItem, decode, encode_item
 from supvisors.agent.relay.mirror import ClusterMirror
-from supvisors.core.outputs import EventOutput, Publish
+from supvisors.core.protocol.outputs import EventOutput, Publish
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,

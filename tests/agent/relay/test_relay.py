@@ -19,8 +19,8 @@ from supvisors.agent.relay.service import RelayService
 from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import ResponseCallback
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.messages import Checkpoint
-from supvisors.core.outputs import EventOutput, EventsBegin, Publish
+from supvisors.core.protocol.messages import Checkpoint
+from supvisors.core.protocol.outputs import EventOutput, EventsBegin, Publish
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.view import ReachableDirector
 from supvisors.domain.model import (

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import HealthState, HealthStatus, ProcessFacts, ProcessState
 from tests.cli.top.harness import Terminal, terminal
 from tests.cli.top.large_cluster import change, flood, large_cluster, process

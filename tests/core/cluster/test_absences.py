@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from supvisors.core import Core, CoreOptions
 from supvisors.core.cluster.absences import CLUSTER_SHUTDOWN_NS, Absences
-from supvisors.core.inputs import AgentLeaving, SetAbsence, Started
-from supvisors.core.messages import Absence
-from supvisors.core.outputs import PersistAbsences, SendHeartbeat
+from supvisors.core.protocol.inputs import AgentLeaving, SetAbsence, Started
+from supvisors.core.protocol.messages import Absence
+from supvisors.core.protocol.outputs import PersistAbsences, SendHeartbeat
 from supvisors.domain.model import AddressState as A
 from tests.core.stage import LOCAL, Stage, of, reasons, shared_of, stage
 from tests.core.taps import tap

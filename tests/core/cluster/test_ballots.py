@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from supvisors.core.cluster.election import Voter, choose, wins
 from supvisors.core.cluster.leadership import Ballots
-from supvisors.core.messages import Vote
+from supvisors.core.protocol.messages import Vote
 from supvisors.core.state.address_set import AddressSet
 from supvisors.core.state.address_table import AddressTable
 

@@ -6,8 +6,8 @@ from itertools import permutations
 
 import pytest
 
-from supvisors.core.outputs import AppendRecord, PersistDesiredState
-from supvisors.core.records import NO_CAUSE, RULES
+from supvisors.core.protocol.outputs import AppendRecord, PersistDesiredState
+from supvisors.core.protocol.records import NO_CAUSE, RULES
 from supvisors.domain.model import ExtraArgs
 from tests.core.desired import EACH, ON_REQUEST, UNMANAGED, WEB, Parts, command
 from tests.core.stage import of

@@ -8,15 +8,15 @@ from typing import Literal
 import pytest
 
 from supvisors.core.cluster.diagnosis import RECENT_S
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     LinkCut,
     LocalTick,
     ProbeReport,
     SetAbsence,
     SetFence,
 )
-from supvisors.core.messages import Absence, AbsentPeer, Digests, Fence, Vote
-from supvisors.core.outputs import SendHeartbeat
+from supvisors.core.protocol.messages import Absence, AbsentPeer, Digests, Fence, Vote
+from supvisors.core.protocol.outputs import SendHeartbeat
 from tests.core.stage import LOCAL, Stage, of, stage
 from tests.core.taps import tap
 

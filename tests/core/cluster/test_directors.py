@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
-from supvisors.core.inputs import CallReceived, HistoryReceived
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import CallReceived, HistoryReceived
+from supvisors.core.protocol.messages import (
     Absence,
     Call,
     CallResult,
@@ -20,8 +20,8 @@ from supvisors.core.messages import (
     RpcAction,
     Vote,
 )
-from supvisors.core.outputs import FetchStream, RunLocal, SendCall, SendCallResult
-from supvisors.core.records import Cause, DesiredState
+from supvisors.core.protocol.outputs import FetchStream, RunLocal, SendCall, SendCallResult
+from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.domain.model import ProcessEvent
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks

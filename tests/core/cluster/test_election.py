@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.core.cluster.election import Voter, choose, outnumbers, wins
-from supvisors.core.messages import Vote
+from supvisors.core.protocol.messages import Vote
 
 RANK = ["alpha", "beta", "gamma", "delta"].index
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.core.inputs import ProbeReport
-from supvisors.core.messages import AbsentPeer, HostLost, Vote
-from supvisors.core.outputs import AppendRecord
+from supvisors.core.protocol.inputs import ProbeReport
+from supvisors.core.protocol.messages import AbsentPeer, HostLost, Vote
+from supvisors.core.protocol.outputs import AppendRecord
 from supvisors.domain.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import AddressState as A
 from supvisors.domain.model import ProcessState as S

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.core.cluster.fences import Fences
-from supvisors.core.messages import Fence
+from supvisors.core.protocol.messages import Fence
 
 fence_lists = st.lists(
     st.builds(Fence, st.sampled_from("ab"), st.integers(0, 2), st.booleans(), st.just("by")),

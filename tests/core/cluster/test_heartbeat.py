@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from supvisors.core.cluster.heartbeat import SPACING_S, HeartbeatSender
-from supvisors.core.messages import Heartbeat
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import SendHeartbeat
+from supvisors.core.protocol.messages import Heartbeat
+from supvisors.core.protocol.outputs import SendHeartbeat
 from supvisors.domain.model import SupvisorsState
 from tests.core.stage import of
 

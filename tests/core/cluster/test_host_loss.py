@@ -5,9 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from supvisors.core.inputs import ProbeReport
-from supvisors.core.messages import HostLost, HostRecovered, HostSets, Vote
-from supvisors.core.outputs import AppendRecord, LogEntry, MonitorProbes, ProbeTarget, Publish
+from supvisors.core.protocol.inputs import ProbeReport
+from supvisors.core.protocol.messages import HostLost, HostRecovered, HostSets, Vote
+from supvisors.core.protocol.outputs import (
+    AppendRecord,
+    LogEntry,
+    MonitorProbes,
+    ProbeTarget,
+    Publish,
+)
 from supvisors.core.state.process import LostHostState
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.model import ProcessStatus

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.core.messages import Vote
-from supvisors.core.outputs import Output, Publish, SendHeartbeat
+from supvisors.core.protocol.messages import Vote
+from supvisors.core.protocol.outputs import Output, Publish, SendHeartbeat
 from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 from tests.core.stage import LOCAL, Stage, of, stage
 from tests.core.taps import tap

@@ -7,9 +7,16 @@ from collections.abc import Callable
 import pytest
 
 from supvisors.core.cluster.lease import CONFIRM_S, HOLD_S, RENEW_S, TTL_S, Lease
-from supvisors.core.inputs import AgentLeaving, Input, LeaseResult, LocalTick, MasterRequest, Wake
-from supvisors.core.messages import LeaseValue, Request
-from supvisors.core.outputs import (
+from supvisors.core.protocol.inputs import (
+    AgentLeaving,
+    Input,
+    LeaseResult,
+    LocalTick,
+    MasterRequest,
+    Wake,
+)
+from supvisors.core.protocol.messages import LeaseValue, Request
+from supvisors.core.protocol.outputs import (
     LeaseOutput,
     ReadLease,
     RunLocal,

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
-from supvisors.core.inputs import ProbeReport
-from supvisors.core.messages import AbsentPeer, Fence, HostLost, Vote
-from supvisors.core.outputs import AppendRecord, MonitorProbes, ProbeTarget, SendHeartbeat
+from supvisors.core.protocol.inputs import ProbeReport
+from supvisors.core.protocol.messages import AbsentPeer, Fence, HostLost, Vote
+from supvisors.core.protocol.outputs import AppendRecord, MonitorProbes, ProbeTarget, SendHeartbeat
 from supvisors.domain.model import AddressState as A
 from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, Stage, changed, of, stage

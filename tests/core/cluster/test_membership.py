@@ -8,9 +8,9 @@ import pytest
 
 from supvisors.core import PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_ONE_S, ONE_AGAINST_TWO_S
-from supvisors.core.inputs import LinkCut, LocalTick, SetFence
-from supvisors.core.messages import Absence, Fence, HostLost
-from supvisors.core.outputs import (
+from supvisors.core.protocol.inputs import LinkCut, LocalTick, SetFence
+from supvisors.core.protocol.messages import Absence, Fence, HostLost
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     CutLink,
     FetchStream,

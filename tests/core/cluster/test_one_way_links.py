@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.core.inputs import AgentLeaving
-from supvisors.core.outputs import SendHeartbeat
+from supvisors.core.protocol.inputs import AgentLeaving
+from supvisors.core.protocol.outputs import SendHeartbeat
 from tests.core.stage import LOCAL, of, stage
 from tests.core.taps import tap
 

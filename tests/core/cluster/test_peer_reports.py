@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import SetAbsence
-from supvisors.core.messages import Digests, Heartbeat, PeerSets
-from supvisors.core.outputs import SendHeartbeat
+from supvisors.core.protocol.inputs import SetAbsence
+from supvisors.core.protocol.messages import Digests, Heartbeat, PeerSets
+from supvisors.core.protocol.outputs import SendHeartbeat
 from supvisors.domain.model import AddressState as A
 from tests.core.stage import LOCAL, Stage, of, stage
 

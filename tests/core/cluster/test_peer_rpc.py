@@ -14,9 +14,15 @@ from supvisors.core.cluster.peer_rpc import (
     TIMEOUT_S,
     PeerCalls,
 )
-from supvisors.core.inputs import CallReceived
-from supvisors.core.messages import Call, CallResult, Vote
-from supvisors.core.outputs import Output, RunLocal, SendCall, SendCallResult, SendHeartbeat
+from supvisors.core.protocol.inputs import CallReceived
+from supvisors.core.protocol.messages import Call, CallResult, Vote
+from supvisors.core.protocol.outputs import (
+    Output,
+    RunLocal,
+    SendCall,
+    SendCallResult,
+    SendHeartbeat,
+)
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
 from tests.core.stage import of, shared_of, stage

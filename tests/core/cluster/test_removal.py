@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.inputs import RecoverQuorum, RemovalReported, SetFence
-from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD
-from supvisors.core.outputs import CutLink, RosterChanged, RunLocal
+from supvisors.core.protocol.inputs import RecoverQuorum, RemovalReported, SetFence
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.outputs import CutLink, RosterChanged, RunLocal
 from supvisors.domain.model import ProcessState
 from tests.core.linked import LinkedCluster
 from tests.core.stage import of

@@ -9,7 +9,7 @@ import pytest
 from supvisors.bus.codec import Codec
 from supvisors.bus.session import BusSession
 from supvisors.core import PeerLimits
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     CallReceived,
     MasterRequest,
     PeerSnapshot,
@@ -18,7 +18,7 @@ from supvisors.core.inputs import (
     SetFence,
     SnapshotReceived,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Absence,
     Call,
     Fence,
@@ -27,7 +27,7 @@ from supvisors.core.messages import (
     Request,
     Vote,
 )
-from supvisors.core.outputs import (
+from supvisors.core.protocol.outputs import (
     AppendRecord,
     FetchStream,
     Output,
@@ -38,7 +38,7 @@ from supvisors.core.outputs import (
     SendHeartbeat,
     WriteLease,
 )
-from supvisors.core.records import Cause, DesiredState
+from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.domain.model import (
     AddressState,
     ApplicationRule,

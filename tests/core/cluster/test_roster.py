@@ -10,7 +10,7 @@ import pytest
 from supvisors.core import Core, CoreOptions
 from supvisors.core.cluster.enrolment import ONLY_NEW, PORT_SPAN
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     ExtraArgsChanged,
     HeartbeatReceived,
     Input,
@@ -18,8 +18,8 @@ from supvisors.core.inputs import (
     NatsLink,
     Started,
 )
-from supvisors.core.messages import Digests, Heartbeat, Request
-from supvisors.core.outputs import (
+from supvisors.core.protocol.messages import Digests, Heartbeat, Request
+from supvisors.core.protocol.outputs import (
     LogEntry,
     Output,
     PublishRemoval,

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import pytest
 
 from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S, TRIES_MAX
-from supvisors.core.inputs import HistoryReceived, Started
-from supvisors.core.messages import EventHistory, PublishedEvent
-from supvisors.core.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
+from supvisors.core.protocol.inputs import HistoryReceived, Started
+from supvisors.core.protocol.messages import EventHistory, PublishedEvent
+from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
 from supvisors.domain.model import BY_AUTOSTART, AddressState, ProcessEvent, ProcessInfo
 from supvisors.domain.model import ProcessState as S
 from tests.core.stage import Stage, changed, of, stage

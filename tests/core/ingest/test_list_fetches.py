@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from supvisors.core import Core, CoreOptions
 from supvisors.core.ingest.list_fetches import FETCHES_MAX, MEMBER_FETCHES_MAX
-from supvisors.core.inputs import NatsLink, Started
-from supvisors.core.messages import HostLost, HostSets, PeerSets
-from supvisors.core.outputs import AppendRecord, FetchStream, SendHeartbeat
+from supvisors.core.protocol.inputs import NatsLink, Started
+from supvisors.core.protocol.messages import HostLost, HostSets, PeerSets
+from supvisors.core.protocol.outputs import AppendRecord, FetchStream, SendHeartbeat
 from supvisors.core.report import PAGE_HOSTS
 from supvisors.domain.model import AddressState as A
 from supvisors.domain.model import ProcessState as S

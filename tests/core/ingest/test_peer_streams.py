@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupsReset,
     PeerSnapshot,
     ProcessChanged,
@@ -15,9 +15,9 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import HistoryQuery, HostLost
-from supvisors.core.outputs import AppendRecord, FetchHistory, FetchStream, Output, Publish
-from supvisors.core.records import Cause, DesiredState
+from supvisors.core.protocol.messages import HistoryQuery, HostLost
+from supvisors.core.protocol.outputs import AppendRecord, FetchHistory, FetchStream, Output, Publish
+from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.domain.model import ProcessEvent
 from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, changed, of, stage

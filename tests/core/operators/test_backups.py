@@ -6,9 +6,9 @@ from typing import Any, Final
 
 import pytest
 
-from supvisors.core.inputs import MasterRequest, Started
-from supvisors.core.messages import Backup, Fence, Request, RosterEntry
-from supvisors.core.records import Cause, CauseKind, DesiredState, RulesRecord
+from supvisors.core.protocol.inputs import MasterRequest, Started
+from supvisors.core.protocol.messages import Backup, Fence, Request, RosterEntry
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, RulesRecord
 from supvisors.domain.model import (
     ApplicationRule,
     ProcessRule,

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.inputs import (
+from supvisors.core.operators.waiting import LIMIT_S
+from supvisors.core.protocol.inputs import (
     CallResultReceived,
     DirectCommand,
     LocalResult,
     MasterRequest,
     ProcessChanged,
 )
-from supvisors.core.messages import CallResult, Request
-from supvisors.core.operators.waiting import LIMIT_S
-from supvisors.core.outputs import CompleteRequest, Output, RunLocal, SendCall
+from supvisors.core.protocol.messages import CallResult, Request
+from supvisors.core.protocol.outputs import CompleteRequest, Output, RunLocal, SendCall
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, Stage, changed, of, stage

@@ -7,16 +7,21 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.inputs import (
+from supvisors.core.operators.waiting import LIMIT_S, NO_MASTER_LIMIT_S
+from supvisors.core.protocol.inputs import (
     CallReceived,
     CallResultReceived,
     MasterRequest,
     RemoteQuery,
 )
-from supvisors.core.messages import Call, CallResult, Request, Vote
-from supvisors.core.operators.waiting import LIMIT_S, NO_MASTER_LIMIT_S
-from supvisors.core.outputs import CompleteRequest, PersistDesiredState, SendCall, SendCallResult
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.messages import Call, CallResult, Request, Vote
+from supvisors.core.protocol.outputs import (
+    CompleteRequest,
+    PersistDesiredState,
+    SendCall,
+    SendCallResult,
+)
+from supvisors.core.protocol.records import DesiredState
 from tests.core.stage import LOCAL, Stage, of, stage
 
 START = Request("start_application", ("shop",))

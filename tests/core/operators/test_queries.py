@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from supvisors.core.inputs import CallResultReceived, RemoteQuery
-from supvisors.core.messages import CallResult
-from supvisors.core.outputs import CompleteRequest, SendCall
+from supvisors.core.protocol.inputs import CallResultReceived, RemoteQuery
+from supvisors.core.protocol.messages import CallResult
+from supvisors.core.protocol.outputs import CompleteRequest, SendCall
 from tests.core.managed import ManagedCluster
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.core.messages import ClusterStop, Vote
-from supvisors.core.records import Cause, CauseKind
+from supvisors.core.protocol.messages import ClusterStop, Vote
+from supvisors.core.protocol.records import Cause, CauseKind
 from supvisors.domain.model import ProcessRule, SupvisorsState
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.dry_run import try_request
-from supvisors.core.inputs import MasterRequest
-from supvisors.core.messages import Request, RequestAction
-from supvisors.core.outputs import CompleteRequest
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, S

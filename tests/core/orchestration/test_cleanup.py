@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.inputs import ReportsChanged
 from supvisors.core.orchestration.cleanup import MISSING_S, PERIOD_S
-from supvisors.core.records import Key
+from supvisors.core.protocol.inputs import ReportsChanged
+from supvisors.core.protocol.records import Key
 from supvisors.core.replication import replica
 from supvisors.domain.model import ProcessInfo, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.messages import RequestAction
+from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.orchestration import explain
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import (
     Cluster,
     Host,
@@ -17,7 +18,6 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.dump import read_dump
 from tests.golden.steps import STEPS_MAX, step

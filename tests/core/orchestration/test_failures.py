@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.outputs import SendHeartbeat
+from supvisors.core.protocol.outputs import SendHeartbeat
 from supvisors.domain.model import ConciliationStrategy, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks

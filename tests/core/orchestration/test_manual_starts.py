@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import MasterRequest, ReportsChanged
-from supvisors.core.messages import Request
-from supvisors.core.outputs import InstructPlugin
-from supvisors.core.records import Assignment, DesiredState, slot_key
+from supvisors.core.protocol.inputs import MasterRequest, ReportsChanged
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.outputs import InstructPlugin
+from supvisors.core.protocol.records import Assignment, DesiredState, slot_key
 from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,

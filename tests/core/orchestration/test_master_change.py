@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.outputs import CompleteRequest
+from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.executing import ExecutingCluster

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import AgentLeaving, ProbeReport, SupervisordDied
-from supvisors.core.outputs import AppendRecord, RunLocal, SendHeartbeat
+from supvisors.core.protocol.inputs import AgentLeaving, ProbeReport, SupervisordDied
+from supvisors.core.protocol.outputs import AppendRecord, RunLocal, SendHeartbeat
 from supvisors.domain.model import AddressState, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster

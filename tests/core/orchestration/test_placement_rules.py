@@ -8,9 +8,9 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.dry_run import try_loss, try_request
-from supvisors.core.inputs import MasterRequest, Started
-from supvisors.core.messages import Request, RosterEntry
-from supvisors.core.records import ClusterRecord
+from supvisors.core.protocol.inputs import MasterRequest, Started
+from supvisors.core.protocol.messages import Request, RosterEntry
+from supvisors.core.protocol.records import ClusterRecord
 from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.dry_run import try_request
-from supvisors.core.inputs import DirectCommand
-from supvisors.core.messages import Request, RequestAction
+from supvisors.core.protocol.inputs import DirectCommand
+from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.domain.model import Check, CheckKind, ProcessRule
 from supvisors.domain.model import ProcessState as S

@@ -11,8 +11,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.dry_run import DryRunOutcome, try_loss
-from supvisors.core.messages import RequestAction
-from supvisors.core.outputs import LogEntry
+from supvisors.core.protocol.messages import RequestAction
+from supvisors.core.protocol.outputs import LogEntry
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,

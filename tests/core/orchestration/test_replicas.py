@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import SetFence
-from supvisors.core.outputs import CompleteRequest
+from supvisors.core.protocol.inputs import SetFence
+from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import (
     BY_AUTOSTART,
     BY_COMMAND,

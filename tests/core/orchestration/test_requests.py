@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from supvisors.core.messages import RequestAction
-from supvisors.core.outputs import CompleteRequest, SendCall
+from supvisors.core.protocol.messages import RequestAction
+from supvisors.core.protocol.outputs import CompleteRequest, SendCall
 from supvisors.domain.model import ApplicationState, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks

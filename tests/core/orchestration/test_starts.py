@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.outputs import Publish, SendCall
+from supvisors.core.protocol.outputs import Publish, SendCall
 from supvisors.domain.model import (
     BY_AUTORESTART,
     BY_COMMAND,

@@ -6,9 +6,9 @@ import cProfile
 from dataclasses import replace
 from itertools import groupby
 
-from supvisors.core.outputs import LogEntry
+from supvisors.core.protocol.outputs import LogEntry
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import State
-from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.core.view import PlanStatus
 from supvisors.domain.model import (
     BY_COMMAND,

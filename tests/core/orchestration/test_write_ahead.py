@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import TableMessageReceived
+from supvisors.core.protocol.inputs import TableMessageReceived
 from supvisors.domain.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from supvisors.core.inputs import GroupRemoved, ProcessListLoaded
+from supvisors.core.protocol.inputs import GroupRemoved, ProcessListLoaded
 from supvisors.core.state.address import Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
 from supvisors.domain.model import AddressState, AddressStatus

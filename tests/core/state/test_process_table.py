@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import ProcessChanged
+from supvisors.core.protocol.inputs import ProcessChanged
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import LostHostState, Process, info_after

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.core.inputs import TapRecord
+from supvisors.core.protocol.inputs import TapRecord
 from supvisors.core.state.address import Address
 from supvisors.core.state.reports import Reports
 from supvisors.domain.model import ProcessState

@@ -12,7 +12,7 @@ from supvisors.agent.checks.monitor import Host, Monitor, now_s
 from supvisors.agent.checks.schedule import OBSERVE_PERIOD_S
 from supvisors.agent.local_actions import Supervisord
 from supvisors.core import Core
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupRemoved,
     GroupsReset,
     Input,

@@ -12,8 +12,14 @@ from supvisors.agent.handlers.context import (
     Immediate,
 )
 from supvisors.core import ClusterView
-from supvisors.core.inputs import MasterRequest, RecoverQuorum, RemoteQuery, SetAbsence, SetFence
-from supvisors.core.messages import Request
+from supvisors.core.protocol.inputs import (
+    MasterRequest,
+    RecoverQuorum,
+    RemoteQuery,
+    SetAbsence,
+    SetFence,
+)
+from supvisors.core.protocol.messages import Request
 from supvisors.domain.model import AddressState
 
 #: Supervisor's log levels by name and by number, and the agent's level for each.

@@ -5,9 +5,9 @@ from __future__ import annotations
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import BackupFiles, CommandContext, Deferred
 from supvisors.api.results import RestoreBody
-from supvisors.core.inputs import MasterRequest
-from supvisors.core.messages import Request
 from supvisors.core.operators.backups import HOSTS_ONLY
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import Request
 
 
 def get_backup(context: CommandContext) -> str:

@@ -9,17 +9,17 @@ from typing import Protocol
 
 from supvisors.core import ClusterView
 from supvisors.core.dry_run import SnapshotSource
-from supvisors.core.inputs import (
+from supvisors.core.operators.backups import RestorePlan
+from supvisors.core.operators.removal import RemovalPreview
+from supvisors.core.protocol.inputs import (
     DirectCommand,
     Input,
     MasterRequest,
     RemoteQuery,
     RequestId,
 )
-from supvisors.core.messages import Backup, RosterEntry
-from supvisors.core.operators.backups import RestorePlan
-from supvisors.core.operators.removal import RemovalPreview
-from supvisors.core.records import RulesRecord
+from supvisors.core.protocol.messages import Backup, RosterEntry
+from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus

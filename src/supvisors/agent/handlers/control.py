@@ -15,8 +15,8 @@ from typing import Any, Final
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core import rejections
-from supvisors.core.inputs import DirectCommand, MasterRequest
-from supvisors.core.messages import Request, RequestAction
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
+from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.model import Reason
 from supvisors.domain.model import (
     AddressState,

@@ -13,8 +13,8 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.agent.handlers.remote import checked
 from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
-from supvisors.core.inputs import RemoteQuery
-from supvisors.core.messages import MaintenanceAction
+from supvisors.core.protocol.inputs import RemoteQuery
+from supvisors.core.protocol.messages import MaintenanceAction
 
 _DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
 

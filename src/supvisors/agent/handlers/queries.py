@@ -19,7 +19,7 @@ from supvisors.agent.handlers.health import health_fields
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
-from supvisors.core.inputs import PeerSnapshot
+from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, PlanStatus
 from supvisors.domain.model import (

@@ -15,7 +15,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.api.results import HostStatistics, OutputBody, ProcessStatistics
 from supvisors.api.table import OUTPUT_BYTES_MAX
-from supvisors.core.inputs import RemoteQuery
+from supvisors.core.protocol.inputs import RemoteQuery
 
 CHANNELS: Final = ("stdout", "stderr")
 #: A shorter chunk might not hold one UTF-8 character.

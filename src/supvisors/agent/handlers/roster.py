@@ -12,9 +12,9 @@ from supvisors.agent.handlers.context import (
     JoinHandler,
 )
 from supvisors.api.results import RemovalBody
-from supvisors.core.inputs import MasterRequest
-from supvisors.core.messages import Request
 from supvisors.core.operators.removal import ONLY_DEAD
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import Request
 from supvisors.domain.model import AddressState
 
 #: A request must fit into one message to the master.

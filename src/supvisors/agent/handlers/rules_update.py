@@ -15,8 +15,8 @@ from supvisors.agent.handlers.context import (
 )
 from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
-from supvisors.core.inputs import MasterRequest, RequestId
-from supvisors.core.messages import Request
+from supvisors.core.protocol.inputs import MasterRequest, RequestId
+from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD, replica_name
 

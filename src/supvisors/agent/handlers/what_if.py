@@ -17,8 +17,8 @@ from supvisors.agent.handlers.context import (
     Deferred,
 )
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
-from supvisors.core.inputs import MasterRequest
 from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.domain.model import AddressState
 from supvisors.dump import Dump, write_dump
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from supvisors.core.messages import Checkpoint
+from supvisors.core.protocol.messages import Checkpoint
 
 #: The minimum interval between two checkpoints in one journal.
 PERIOD_MS: Final = 10_000

@@ -19,7 +19,7 @@ from supvisors.agent.relay.messages import Batch, Follow, Raised, encode_item
 from supvisors.agent.relay.mirror import PublishedState
 from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import ResponseCallback
-from supvisors.core.outputs import EventOutput
+from supvisors.core.protocol.outputs import EventOutput
 from supvisors.wire.sync.watermarks import Incarnations
 
 BATCH_ITEMS: Final = 1000

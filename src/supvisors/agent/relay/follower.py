@@ -34,8 +34,8 @@ from supvisors.agent.relay.messages import (
 from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import ResponseCallback
-from supvisors.core.messages import EventHistory
-from supvisors.core.outputs import EventOutput
+from supvisors.core.protocol.messages import EventHistory
+from supvisors.core.protocol.outputs import EventOutput
 from supvisors.core.view import ReachableDirector
 from supvisors.domain.model import SupvisorsState
 from supvisors.journal import PageRead

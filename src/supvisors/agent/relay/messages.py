@@ -11,7 +11,13 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 
 from supvisors.api.control_socket import ClusterSummary, as_json
-from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.core.protocol.outputs import (
+    EventGap,
+    EventOutput,
+    EventsBegin,
+    Publish,
+    PublishRemoval,
+)
 from supvisors.domain.model import (
     AddressStatus,
     AlarmStatus,

@@ -19,8 +19,14 @@ from supvisors.agent.relay.last_known import (
     key_of,
 )
 from supvisors.agent.relay.messages import FeedItem
-from supvisors.core.messages import LastKnown
-from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.core.protocol.messages import LastKnown
+from supvisors.core.protocol.outputs import (
+    EventGap,
+    EventOutput,
+    EventsBegin,
+    Publish,
+    PublishRemoval,
+)
 from supvisors.core.rulebook import RuleBook
 from supvisors.domain.model import (
     AddressState,

@@ -26,8 +26,8 @@ from supvisors.bus import ResponseCallback
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
-from supvisors.core.messages import PublishedEvent
-from supvisors.core.outputs import EventOutput, EventsBegin, LogEntry, Publish
+from supvisors.core.protocol.messages import PublishedEvent
+from supvisors.core.protocol.outputs import EventOutput, EventsBegin, LogEntry, Publish
 from supvisors.domain.model import (
     PRESENT_STATES,
     ProcessEvent,

@@ -39,8 +39,8 @@ from supvisors.base.plain_text import printable
 from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import RESPONSE_BYTES_MAX
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.messages import HistoryQuery
-from supvisors.core.outputs import EventOutput, LogEntry
+from supvisors.core.protocol.messages import HistoryQuery
+from supvisors.core.protocol.outputs import EventOutput, LogEntry
 from supvisors.journal import PageRead
 from supvisors.publisher.service import EventService
 from supvisors.system.clock import wall_clock_ms

@@ -33,7 +33,7 @@ from supvisors.bus.nats.member_connection import MemberConnection, Subscriber
 from supvisors.bus.nats.overrides import NatsMessage
 from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.bus.nats.server_pool import ServerPool
-from supvisors.core.inputs import NatsLink
+from supvisors.core.protocol.inputs import NatsLink
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 

@@ -17,9 +17,9 @@ from supvisors.bus.nats.jetstream import CHECK_PERIOD_S, DurableStream, LeaseSto
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.table_stream import TableStream
 from supvisors.bus.nats.transport import NatsTransport
-from supvisors.core.inputs import NatsLink, TableStreamLost
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import LeaseOutput, TableStreamOutput
+from supvisors.core.protocol.inputs import NatsLink, TableStreamLost
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
 from supvisors.system.log import Log
 
 _ANONYMOUS: Final = (

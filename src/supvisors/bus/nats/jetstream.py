@@ -24,10 +24,10 @@ from nats import errors
 from supvisors.bus import StoreError
 from supvisors.bus.nats.connection import NatsConnection
 from supvisors.bus.nats.subjects import Subjects, api, token_of
-from supvisors.core.inputs import LeaseResult
-from supvisors.core.messages import LeaseValue
-from supvisors.core.outputs import LeaseOutput, WriteLease
 from supvisors.core.plausibility import is_plausible_counter
+from supvisors.core.protocol.inputs import LeaseResult
+from supvisors.core.protocol.messages import LeaseValue
+from supvisors.core.protocol.outputs import LeaseOutput, WriteLease
 from supvisors.system.tasks import start_task
 
 VERSION_MIN: Final = (2, 11)

@@ -33,9 +33,9 @@ from supvisors.bus.nats.jetstream import (
 )
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.bus.validation import InvalidValueError, check_batch
-from supvisors.core.inputs import TableStreamRead, TableStreamWritten
-from supvisors.core.messages import Batch, Version
-from supvisors.core.outputs import ReadTableStream, WriteTableStream
+from supvisors.core.protocol.inputs import TableStreamRead, TableStreamWritten
+from supvisors.core.protocol.messages import Batch, Version
+from supvisors.core.protocol.outputs import ReadTableStream, WriteTableStream
 from supvisors.storage.table_format import TableFormatError, decode_batch, encode_batch
 
 PART_BYTES_MAX: Final = 256 * 1024

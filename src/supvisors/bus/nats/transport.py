@@ -25,8 +25,8 @@ from supvisors.bus.nats.subjects import Subjects, name_of, token_of
 from supvisors.bus.network_transport import Broadcast, NetworkTransport
 from supvisors.bus.session import UNKNOWN
 from supvisors.bus.validation import ADDRESS_NAME
-from supvisors.core.inputs import NatsLink
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.inputs import NatsLink
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.system.log import Log
 
 #: The most peers that a director accepts.

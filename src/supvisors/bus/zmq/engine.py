@@ -22,9 +22,9 @@ from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
-from supvisors.core.inputs import RemovalReported
-from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import LeaseOutput, TableStreamOutput
+from supvisors.core.protocol.inputs import RemovalReported
+from supvisors.core.protocol.messages import RosterEntry
+from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
 from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.system.connection_inspector import can_identify_peers
 from supvisors.system.log import Log

@@ -35,7 +35,7 @@ from supvisors.bus.zmq.sockets import (
     create_socket,
     disconnect_sender,
 )
-from supvisors.core.messages import Heartbeat
+from supvisors.core.protocol.messages import Heartbeat
 from supvisors.system.log import Log
 
 #: SUB sockets filter by prefix. Short heartbeats are marked by a leading space, which is valid

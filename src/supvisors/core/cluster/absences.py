@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from supvisors.core.messages import Absence
-from supvisors.core.outputs import PersistAbsences
+from supvisors.core.protocol.messages import Absence
+from supvisors.core.protocol.outputs import PersistAbsences
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

@@ -10,8 +10,8 @@ later command does in the desired state.
 from __future__ import annotations
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.outputs import PersistRules
-from supvisors.core.records import NO_STORED_RULES, RulesRecord
+from supvisors.core.protocol.outputs import PersistRules
+from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook, RulesParser
 from supvisors.core.shared import Shared
 

@@ -26,9 +26,9 @@ from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import ENDING, StateTrigger, SystemState
-from supvisors.core.inputs import BusInput, HeartbeatReceived, RemovalReported
-from supvisors.core.messages import SavedTable
-from supvisors.core.records import Machine
+from supvisors.core.protocol.inputs import BusInput, HeartbeatReceived, RemovalReported
+from supvisors.core.protocol.messages import SavedTable
+from supvisors.core.protocol.records import Machine
 from supvisors.core.replication.quorum import Quorum
 from supvisors.core.replication.replicated import ReplicatedStore
 from supvisors.core.replication.streamed import StreamStore

@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from supvisors.core.messages import Location
-from supvisors.core.outputs import AppendRecord, PersistDesiredState
-from supvisors.core.records import (
+from supvisors.core.protocol.messages import Location
+from supvisors.core.protocol.outputs import AppendRecord, PersistDesiredState
+from supvisors.core.protocol.records import (
     NO_CAUSE,
     RULES,
     Cause,

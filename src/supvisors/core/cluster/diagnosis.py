@@ -13,7 +13,7 @@ from supvisors.core.cluster.leadership import NAMES_MAX
 from supvisors.core.cluster.lease import TTL_S
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.findings import Action, Finding, ProblemCause, action
-from supvisors.core.messages import AbsentPeer, Digests
+from supvisors.core.protocol.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.model import AddressState, HealthLevel
 

@@ -18,10 +18,10 @@ from supvisors.core.cluster.enrolment import Enrolment
 from supvisors.core.cluster.lease import Lease
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.inputs import SnapshotReceived
-from supvisors.core.messages import HostSets, Request, RosterEntry
-from supvisors.core.outputs import DirectorsChanged, FetchStream, RosterChanged
-from supvisors.core.records import DIRECTORS_KEY, Director, DirectorRecord
+from supvisors.core.protocol.inputs import SnapshotReceived
+from supvisors.core.protocol.messages import HostSets, Request, RosterEntry
+from supvisors.core.protocol.outputs import DirectorsChanged, FetchStream, RosterChanged
+from supvisors.core.protocol.records import DIRECTORS_KEY, Director, DirectorRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared

@@ -10,7 +10,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from enum import Enum
 
-from supvisors.core.inputs import (
+from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.inputs import (
     CallReceived,
     HeartbeatReceived,
     HistoryReceived,
@@ -21,7 +22,7 @@ from supvisors.core.inputs import (
     TableMessageReceived,
     Wake,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     CallResult,
     EventHistory,
     Heartbeat,
@@ -29,9 +30,8 @@ from supvisors.core.messages import (
     HostRecovered,
     TableFetch,
 )
-from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import CompleteRequest, SendCallResult
-from supvisors.core.records import DesiredState, DirectorRecord
+from supvisors.core.protocol.outputs import CompleteRequest, SendCallResult
+from supvisors.core.protocol.records import DesiredState, DirectorRecord
 from supvisors.domain.model import Topology
 
 

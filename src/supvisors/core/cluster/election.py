@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from supvisors.core.messages import Vote
+from supvisors.core.protocol.messages import Vote
 
 #: The sort key for candidates. The lowest value is preferred.
 Rank = Callable[[str], int | str]

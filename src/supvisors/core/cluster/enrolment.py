@@ -16,9 +16,9 @@ from supvisors.core.cluster.host_names import normalize_name, why_invalid
 from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
-from supvisors.core.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
-from supvisors.core.outputs import RosterChanged
-from supvisors.core.records import HostRecord, TableRecord
+from supvisors.core.protocol.messages import FIRST_STAMP, Heartbeat, Request, RosterEntry
+from supvisors.core.protocol.outputs import RosterChanged
+from supvisors.core.protocol.records import HostRecord, TableRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import AddressSet

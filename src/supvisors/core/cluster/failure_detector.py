@@ -22,7 +22,7 @@ from supvisors.core.cluster.lease import Lease
 from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
-from supvisors.core.messages import AbsentPeer
+from supvisors.core.protocol.messages import AbsentPeer
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from supvisors.core.messages import Fence
+from supvisors.core.protocol.messages import Fence
 
 
 def _precedence(fence: Fence) -> tuple[int, bool]:

@@ -11,9 +11,9 @@ from collections.abc import Sized
 from dataclasses import replace
 from typing import Literal
 
-from supvisors.core.messages import Heartbeat
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import SendHeartbeat
+from supvisors.core.protocol.messages import Heartbeat
+from supvisors.core.protocol.outputs import SendHeartbeat
 from supvisors.domain.model import SupvisorsState
 
 #: The minimum time between heartbeats in a cluster of at least `SMALL_CLUSTER_SIZE` hosts.

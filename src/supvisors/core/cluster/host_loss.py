@@ -16,8 +16,8 @@ from operator import or_
 from typing import Final
 
 from supvisors.core.cluster.membership import Membership
-from supvisors.core.messages import HostLost, HostRecovered
-from supvisors.core.outputs import AppendRecord
+from supvisors.core.protocol.messages import HostLost, HostRecovered
+from supvisors.core.protocol.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

@@ -22,9 +22,9 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.membership import Membership, PeerLimits
-from supvisors.core.messages import NameClaim, NameDecision, NameResponse
-from supvisors.core.outputs import ProbeHolders, ProbeTarget, SendNameMessage
-from supvisors.core.records import HostRecord, Machine
+from supvisors.core.protocol.messages import NameClaim, NameDecision, NameResponse
+from supvisors.core.protocol.outputs import ProbeHolders, ProbeTarget, SendNameMessage
+from supvisors.core.protocol.records import HostRecord, Machine
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.membership import Membership
-from supvisors.core.messages import HostLost
-from supvisors.core.outputs import PersistReports
+from supvisors.core.protocol.messages import HostLost
+from supvisors.core.protocol.outputs import PersistReports
 from supvisors.core.shared import Shared
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.domain.model import AddressState, ProcessInfo

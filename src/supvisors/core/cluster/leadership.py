@@ -13,7 +13,7 @@ from typing import Final
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.election import Rank, Voter, choose, outnumbers, wins
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.messages import Vote
+from supvisors.core.protocol.messages import Vote
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SETTLED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

@@ -17,9 +17,9 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core.cluster.directors import Directors
-from supvisors.core.inputs import LeaseResult
-from supvisors.core.messages import LeaseValue, Vote
-from supvisors.core.outputs import ReadLease, WriteLease
+from supvisors.core.protocol.inputs import LeaseResult
+from supvisors.core.protocol.messages import LeaseValue, Vote
+from supvisors.core.protocol.outputs import ReadLease, WriteLease
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
 

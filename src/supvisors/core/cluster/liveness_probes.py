@@ -14,9 +14,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.core.inputs import ProbeReport
-from supvisors.core.outputs import MonitorProbes, ProbeTarget
-from supvisors.core.records import Machine
+from supvisors.core.protocol.inputs import ProbeReport
+from supvisors.core.protocol.outputs import MonitorProbes, ProbeTarget
+from supvisors.core.protocol.records import Machine
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

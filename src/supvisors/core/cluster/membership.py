@@ -21,9 +21,9 @@ from supvisors.core.cluster.liveness_probes import LivenessProbes
 from supvisors.core.cluster.peer_reports import member_report, report_of, shares_indexes
 from supvisors.core.cluster.reachability import Reachability
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.inputs import HeartbeatReceived, NatsLink
-from supvisors.core.messages import Fence, Heartbeat
-from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
+from supvisors.core.protocol.inputs import HeartbeatReceived, NatsLink
+from supvisors.core.protocol.messages import Fence, Heartbeat
+from supvisors.core.protocol.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import (
     ISOLATED_STATES,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from supvisors.core.messages import Digests, Heartbeat
+from supvisors.core.protocol.messages import Digests, Heartbeat
 from supvisors.core.state.address import Address, PeerReport
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable

@@ -16,9 +16,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core.messages import Call, CallResult, LargeCall, Request, RpcAction, Vote
-from supvisors.core.outputs import RunLocal, SendCall, SendCallResult, SendTableMessage
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.messages import Call, CallResult, LargeCall, Request, RpcAction, Vote
+from supvisors.core.protocol.outputs import RunLocal, SendCall, SendCallResult, SendTableMessage
+from supvisors.core.protocol.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from supvisors.core.messages import FIRST_STAMP, Digests, Heartbeat, RosterEntry
+from supvisors.core.protocol.messages import FIRST_STAMP, Digests, Heartbeat, RosterEntry
 from supvisors.core.state.address_set import NO_ADDRESSES
 
 #: The maximum number of hosts in a cluster, including removed ones.

@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Final, Literal
 
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import Publish
+from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import SupvisorsState, SupvisorsStatus
 
 

@@ -17,9 +17,9 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
 
-from supvisors.core.inputs import ProcessChanged
-from supvisors.core.messages import EventHistory, HistoryQuery, PublishedEvent
-from supvisors.core.outputs import EventGap, EventsBegin, FetchHistory, Publish
+from supvisors.core.protocol.inputs import ProcessChanged
+from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
+from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet

@@ -10,7 +10,7 @@ from typing import Final, Literal, assert_never
 
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -22,7 +22,7 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.core.outputs import AppendRecord
+from supvisors.core.protocol.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import AddressTrigger
 from supvisors.domain.runs import Run

@@ -14,10 +14,10 @@ from typing import Final
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.inputs import SnapshotReceived
-from supvisors.core.messages import HostSets, SavedTable
-from supvisors.core.outputs import FetchStream, PersistRoster, SaveTable
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.inputs import SnapshotReceived
+from supvisors.core.protocol.messages import HostSets, SavedTable
+from supvisors.core.protocol.outputs import FetchStream, PersistRoster, SaveTable
+from supvisors.core.protocol.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address, AddressTrigger
 

@@ -13,7 +13,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -27,13 +27,13 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     HostLost,
     HostRecovered,
     HostSets,
 )
-from supvisors.core.outputs import FetchStream
-from supvisors.core.records import DesiredState
+from supvisors.core.protocol.outputs import FetchStream
+from supvisors.core.protocol.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address, AddressTrigger
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

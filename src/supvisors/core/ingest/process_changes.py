@@ -10,7 +10,7 @@ from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.ingest.event_sequencer import EventSequencer
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -18,7 +18,7 @@ from supvisors.core.inputs import (
     ReportsChanged,
     SupervisordLeaving,
 )
-from supvisors.core.outputs import LogValue
+from supvisors.core.protocol.outputs import LogValue
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process

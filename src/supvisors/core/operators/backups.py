@@ -16,13 +16,11 @@ from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.enrolment import shares_ports
-from supvisors.core.messages import Backup, Fence, RosterEntry
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.orchestration.slots import Slots, application_of
-from supvisors.core.reconciler.model import HostState, Outcome, Reason, State
-from supvisors.core.reconciler.observe import is_operator_stop
-from supvisors.core.records import (
+from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
+from supvisors.core.protocol.records import (
     NO_CAUSE,
     RULES,
     Assignment,
@@ -35,6 +33,8 @@ from supvisors.core.records import (
     is_pattern_scope,
     slot_key,
 )
+from supvisors.core.reconciler.model import HostState, Outcome, Reason, State
+from supvisors.core.reconciler.observe import is_operator_stop
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process

@@ -12,10 +12,10 @@ from functools import partial
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.messages import CallResult, RpcAction
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.orchestration import explain
-from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.core.protocol.messages import CallResult, RpcAction
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import FAILED_HEALTH, AddressState

@@ -16,8 +16,6 @@ from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
-from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
-from supvisors.core.messages import Call, CallResult, Request
 from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.role_changes import RoleChanges
 from supvisors.core.operators.waiting import WaitingRequests
@@ -29,8 +27,10 @@ from supvisors.core.orchestration.requests import (
     Requests,
     cause_of,
 )
-from supvisors.core.outputs import CompleteRequest, RunLocal
-from supvisors.core.records import CauseKind, DesiredState, RulesRecord
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
+from supvisors.core.protocol.messages import Call, CallResult, Request
+from supvisors.core.protocol.outputs import CompleteRequest, RunLocal
+from supvisors.core.protocol.records import CauseKind, DesiredState, RulesRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState, ExtraArgs

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.messages import Request
 from supvisors.core.orchestration.hosts import Hosts
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.requests import MasterNotReadyError, RequestRejectedError
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.records import Assignment
 from supvisors.core.reconciler.model import HostState
-from supvisors.core.records import Assignment
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState

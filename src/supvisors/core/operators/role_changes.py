@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.messages import CallResult, Request
+from supvisors.core.protocol.messages import CallResult, Request
 from supvisors.core.shared import Shared
 from supvisors.domain.model import SupvisorsState
 

@@ -13,14 +13,14 @@ from typing import Final
 from supvisors.core import rejections
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.inputs import RequestId
-from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
-from supvisors.core.outputs import CompleteRequest
+from supvisors.core.protocol.inputs import RequestId
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.outputs import CompleteRequest
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
-from supvisors.core.records import Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState
 

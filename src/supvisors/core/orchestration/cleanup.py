@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.orchestration.slots import application_of
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     Assignment,
     ClusterRecord,
     Deletion,

@@ -12,11 +12,18 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, overridden
-from supvisors.core.messages import Call, CallResult, Location
 from supvisors.core.orchestration.explain import describe
 from supvisors.core.plausibility import is_plausible_timestamp
+from supvisors.core.protocol.messages import Call, CallResult, Location
+from supvisors.core.protocol.records import (
+    Assignment,
+    Cause,
+    CauseKind,
+    ClusterRecord,
+    DesiredState,
+    Key,
+)
 from supvisors.core.reconciler.observe import is_operator_stop
-from supvisors.core.records import Assignment, Cause, CauseKind, ClusterRecord, DesiredState, Key
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address

@@ -18,9 +18,9 @@ from functools import partial
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.messages import Call, CallResult, Vote
 from supvisors.core.orchestration.hosts import Hosts
-from supvisors.core.outputs import RunLocal
+from supvisors.core.protocol.messages import Call, CallResult, Vote
+from supvisors.core.protocol.outputs import RunLocal
 from supvisors.core.reconciler.model import HostState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address

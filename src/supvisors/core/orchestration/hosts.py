@@ -8,9 +8,9 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.messages import HostLost
+from supvisors.core.protocol.messages import HostLost
+from supvisors.core.protocol.records import Assignment, HostRecord, RunRecord, slot_key
 from supvisors.core.reconciler.model import Host, HostState
-from supvisors.core.records import Assignment, HostRecord, RunRecord, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

@@ -21,6 +21,14 @@ from typing import Final
 from supvisors.core.orchestration.hosts import Hosts
 from supvisors.core.orchestration.requirements import RequirementTracker
 from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.protocol.records import (
+    Assignment,
+    Cause,
+    CauseKind,
+    DesiredState,
+    Key,
+    RunRecord,
+)
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     PENDING_MAX,
@@ -39,7 +47,6 @@ from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
 from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.reconciler.rounds import EVACUATIONS
-from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key, RunRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.domain.model import ConciliationStrategy

@@ -14,12 +14,12 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.messages import CallResult
 from supvisors.core.orchestration.explain import describe
-from supvisors.core.outputs import InstructPlugin
+from supvisors.core.protocol.messages import CallResult
+from supvisors.core.protocol.outputs import InstructPlugin
+from supvisors.core.protocol.records import Cause
 from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.requires import entries_of
-from supvisors.core.records import Cause
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER

@@ -9,6 +9,7 @@ from typing import Final, Literal
 
 from supvisors.core.orchestration import explain
 from supvisors.core.outbox import Outbox
+from supvisors.core.protocol.records import Cause, CauseKind, Key
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
     FAILURES,
@@ -19,7 +20,6 @@ from supvisors.core.reconciler.model import (
     Reason,
     State,
 )
-from supvisors.core.records import Cause, CauseKind, Key
 from supvisors.core.view import PlanStatus, replica_name
 
 #: The history names at most this many processes of a plan.

@@ -16,6 +16,7 @@ from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.orchestration import explain, remedies
 from supvisors.core.orchestration.progress import is_missing_replica
 from supvisors.core.orchestration.slots import application_of
+from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     FAILURES,
     IN_PROGRESS,
@@ -25,7 +26,6 @@ from supvisors.core.reconciler.model import (
     Reason,
     State,
 )
-from supvisors.core.records import CauseKind
 from supvisors.core.rulebook import is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history

@@ -8,10 +8,20 @@ from typing import Final
 
 from supvisors.core import rejections
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.records import (
+    NO_CAUSE,
+    Cause,
+    CauseKind,
+    DesiredState,
+    Key,
+    is_pattern_scope,
+    pattern_scope,
+    slot_key,
+)
 from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import IN_PROGRESS, Application, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.observe import is_moved_away
@@ -24,16 +34,6 @@ from supvisors.core.reconciler.placement import (
     strategy_of,
 )
 from supvisors.core.reconciler.requires import Standing, entries_of
-from supvisors.core.records import (
-    NO_CAUSE,
-    Cause,
-    CauseKind,
-    DesiredState,
-    Key,
-    is_pattern_scope,
-    pattern_scope,
-    slot_key,
-)
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES
 from supvisors.core.state.process import Process

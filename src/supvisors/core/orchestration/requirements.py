@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 
 from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.protocol.records import Key, slot_key
 from supvisors.core.reconciler.model import IN_PROGRESS, Outcome, Reason, State
 from supvisors.core.reconciler.requires import (
     Requirements,
@@ -18,7 +19,6 @@ from supvisors.core.reconciler.requires import (
     process_standing,
     slot_standing,
 )
-from supvisors.core.records import Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process

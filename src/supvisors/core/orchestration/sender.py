@@ -8,10 +8,10 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.messages import CallResult
 from supvisors.core.orchestration.explain import describe
+from supvisors.core.protocol.messages import CallResult
+from supvisors.core.protocol.records import Key
 from supvisors.core.reconciler.model import PENDING_MAX, Command, Outcome
-from supvisors.core.records import Key
 from supvisors.core.shared import Shared
 from supvisors.domain.runs import RunCommand
 

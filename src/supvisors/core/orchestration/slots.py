@@ -6,8 +6,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.reconciler.model import Cluster, Host, Slot
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     Cause,
@@ -18,6 +17,7 @@ from supvisors.core.records import (
     RunRecord,
     slot_key,
 )
+from supvisors.core.reconciler.model import Cluster, Host, Slot
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process

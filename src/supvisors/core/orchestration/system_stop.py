@@ -14,10 +14,10 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.messages import CallResult, ClusterStop, Vote
 from supvisors.core.orchestration.explain import describe
+from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
+from supvisors.core.protocol.records import Cause, ClusterRecord
 from supvisors.core.reconciler.cluster_end import RESTART_INTERVAL_S
-from supvisors.core.records import Cause, ClusterRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address

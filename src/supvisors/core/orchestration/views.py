@@ -13,6 +13,14 @@ from supvisors.core.orchestration.plans import Plans
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.protocol.records import (
+    APPLICATION_STARTS,
+    Cause,
+    CauseKind,
+    DesiredState,
+    Key,
+    slot_key,
+)
 from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import (
     FAILURES,
@@ -25,7 +33,6 @@ from supvisors.core.reconciler.model import (
     Slot,
     State,
 )
-from supvisors.core.records import APPLICATION_STARTS, Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import LostHostState, Process

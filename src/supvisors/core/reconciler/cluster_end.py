@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Application, Cluster, Outcome, Reason, Slot
 from supvisors.core.reconciler.observe import is_same_run
-from supvisors.core.records import Cause, CauseKind, RunRecord
 from supvisors.domain.model import RunningFailureStrategy
 
 #: The minimum time between two restarts of the cluster by the strategy RESTART.

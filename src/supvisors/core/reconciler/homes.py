@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
+from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
     IN_PROGRESS,
@@ -43,7 +44,6 @@ from supvisors.core.reconciler.status import (
     own_status,
     relocation_cause,
 )
-from supvisors.core.records import Cause, CauseKind, RunRecord
 from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
 from supvisors.domain.runs import Phase
 

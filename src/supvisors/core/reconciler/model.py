@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, Literal
 
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     NO_CAUSE,
     ApplicationRecord,
     Assignment,

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import place_of, unreported_start
-from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.domain.model import FAILED_HEALTH, ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from enum import StrEnum
 from typing import Final
 
+from supvisors.core.protocol.records import START_REQUESTS, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import (
     PENDING_RESERVE,
     Application,
@@ -14,7 +15,6 @@ from supvisors.core.reconciler.model import (
     HostState,
     Slot,
 )
-from supvisors.core.records import START_REQUESTS, Cause, CauseKind, RunRecord
 from supvisors.domain.model import Distribution, StartingStrategy
 from supvisors.domain.runs import Phase
 

@@ -16,6 +16,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from supvisors.core.protocol.records import (
+    APPLICATION_STARTS,
+    Assignment,
+    Cause,
+    CauseKind,
+    RunRecord,
+)
 from supvisors.core.reconciler import cluster_end, homes, rounds
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
@@ -45,7 +52,6 @@ from supvisors.core.reconciler.observe import (
 )
 from supvisors.core.reconciler.placement import pending_reserve
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
-from supvisors.core.records import APPLICATION_STARTS, Assignment, Cause, CauseKind, RunRecord
 from supvisors.domain.model import ConciliationStrategy, StartingFailureStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import Final
 
+from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     Application,
@@ -24,7 +25,6 @@ from supvisors.core.reconciler.model import (
     State,
     Unmet,
 )
-from supvisors.core.records import CauseKind
 from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 

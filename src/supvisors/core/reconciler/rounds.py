@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
@@ -29,7 +30,6 @@ from supvisors.core.reconciler.status import (
     host_end_cause,
     is_stopped_by_failed_start,
 )
-from supvisors.core.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.domain.model import RunningFailureStrategy
 from supvisors.domain.runs import Phase
 

@@ -8,6 +8,14 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Final
 
+from supvisors.core.protocol.records import (
+    APPLICATION_STARTS,
+    NO_CAUSE,
+    START_REQUESTS,
+    Cause,
+    CauseKind,
+    RunRecord,
+)
 from supvisors.core.reconciler.model import (
     Application,
     Cluster,
@@ -29,14 +37,6 @@ from supvisors.core.reconciler.placement import (
     obstacle,
     place,
     unreported_start,
-)
-from supvisors.core.records import (
-    APPLICATION_STARTS,
-    NO_CAUSE,
-    START_REQUESTS,
-    Cause,
-    CauseKind,
-    RunRecord,
 )
 from supvisors.domain.model import (
     ConciliationStrategy,

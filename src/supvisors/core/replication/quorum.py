@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from supvisors.core.records import VoterRecord
+from supvisors.core.protocol.records import VoterRecord
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable

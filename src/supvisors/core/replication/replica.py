@@ -5,9 +5,16 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from supvisors.core.messages import NO_VERSION, Batch, SavedTable, TableState, Version, Vote
-from supvisors.core.outputs import SaveTable
-from supvisors.core.records import Key, TableRecord, apply_records
+from supvisors.core.protocol.messages import (
+    NO_VERSION,
+    Batch,
+    SavedTable,
+    TableState,
+    Version,
+    Vote,
+)
+from supvisors.core.protocol.outputs import SaveTable
+from supvisors.core.protocol.records import Key, TableRecord, apply_records
 from supvisors.core.shared import Shared
 
 #: The recent batches that are kept for peers that lag behind, counted as batches plus records.

@@ -8,8 +8,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.core.messages import NO_VERSION, Batch, TableProbe, TableState, TableUpdate, Vote
-from supvisors.core.records import DIRECTORS_KEY, DirectorRecord, TableRecord, VoterRecord
+from supvisors.core.protocol.messages import (
+    NO_VERSION,
+    Batch,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Vote,
+)
+from supvisors.core.protocol.records import DIRECTORS_KEY, DirectorRecord, TableRecord, VoterRecord
 from supvisors.core.replication.store import RETRY_S, Store
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet

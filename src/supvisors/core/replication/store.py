@@ -10,7 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from typing import Final, Protocol
 
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     NO_VERSION,
     Batch,
     SavedTable,
@@ -22,8 +22,8 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.outputs import SendTableMessage
-from supvisors.core.records import VOTERS_KEY, VoterRecord
+from supvisors.core.protocol.outputs import SendTableMessage
+from supvisors.core.protocol.records import VOTERS_KEY, VoterRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.core.replication.replica import Replica
 from supvisors.core.replication.table import Table

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.core.inputs import TableStreamLost, TableStreamRead, TableStreamWritten
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import TableStreamLost, TableStreamRead, TableStreamWritten
+from supvisors.core.protocol.messages import (
     NO_VERSION,
     Batch,
     TableProbe,
@@ -18,8 +18,8 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.outputs import ReadTableStream, WriteTableStream
-from supvisors.core.records import VOTERS_KEY, VoterRecord, apply_records
+from supvisors.core.protocol.outputs import ReadTableStream, WriteTableStream
+from supvisors.core.protocol.records import VOTERS_KEY, VoterRecord, apply_records
 from supvisors.core.replication.quorum import ANY_DISK
 from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 from supvisors.core.state.address import Address

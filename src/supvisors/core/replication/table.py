@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
-from supvisors.core.records import Deletion, Key, TableRecord, apply_records
+from supvisors.core.protocol.records import Deletion, Key, TableRecord, apply_records
 
 
 class Table:

@@ -14,8 +14,8 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final, Literal, NamedTuple
 
-from supvisors.core.inputs import ProcessListLoaded, TapRecord
-from supvisors.core.messages import Heartbeat, HostLost
+from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
+from supvisors.core.protocol.messages import Heartbeat, HostLost
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.domain.model import AddressState, AddressStatus
 

@@ -14,7 +14,7 @@ from operator import attrgetter
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.inputs import ProcessChanged
+from supvisors.core.protocol.inputs import ProcessChanged
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.application_table import Share

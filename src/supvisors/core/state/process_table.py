@@ -16,7 +16,7 @@ from functools import lru_cache
 from itertools import chain
 from operator import attrgetter
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
     ProcessChanged,

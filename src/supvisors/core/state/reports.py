@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 from typing import Final
 
-from supvisors.core.inputs import (
+from supvisors.core.protocol.inputs import (
     GroupRemoved,
     GroupsReset,
     PeerSnapshot,

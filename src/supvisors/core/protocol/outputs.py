@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-from supvisors.core.inputs import RequestId, StreamRecord
-from supvisors.core.messages import (
+from supvisors.core.protocol.inputs import RequestId, StreamRecord
+from supvisors.core.protocol.messages import (
     Absence,
     Batch,
     Call,
@@ -24,7 +24,7 @@ from supvisors.core.messages import (
     TableMessage,
     Version,
 )
-from supvisors.core.records import DesiredState, DirectorRecord, RulesRecord
+from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.model import Body, ProcessFacts
 from supvisors.domain.runs import Instructions, RunCommand
 

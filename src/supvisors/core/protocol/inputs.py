@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from supvisors.core.messages import (
+from supvisors.core.protocol.messages import (
     Absence,
     Batch,
     Call,
@@ -30,7 +30,7 @@ from supvisors.core.messages import (
     SavedTable,
     TableMessage,
 )
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     NO_STORED_RULES,
     DesiredState,
     DirectorRecord,

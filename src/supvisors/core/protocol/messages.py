@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
-from supvisors.core.records import (
+from supvisors.core.protocol.records import (
     Assignment,
     Cause,
     DesiredState,

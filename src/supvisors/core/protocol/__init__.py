@@ -1,0 +1,1 @@
+"""The interface of the core: its inputs, outputs, messages to peers and stored records."""
