@@ -87,6 +87,9 @@ ALLOWED = {
         f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
         "core.plausibility"
     ),
+    "core.explain": _core(
+        f"{_CORE_BASE} core.view core.cluster core.orchestration core.reconciler core.rulebook"
+    ),
     "core.operators": _core(
         f"{_CORE_BASE} core.cluster core.orchestration core.reconciler core.rulebook"
     ),

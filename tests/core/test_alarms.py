@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.health import AlarmWatch, assess_health
+from supvisors.core.explain.health import AlarmWatch, assess_health
 from supvisors.domain.model import AlarmStatus, ProcessRule
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome

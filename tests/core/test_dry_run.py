@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.core import Core, Policy
-from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
+from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.messages import Request, RequestAction

@@ -16,8 +16,8 @@ from supvisors.agent.handlers import Deferred, Immediate, perform
 from supvisors.agent.handlers.health import health_fields, with_member_warnings
 from supvisors.api.table import SPECS
 from supvisors.core import Core
-from supvisors.core.health import PROBLEMS_MAX, PROCESSES_MAX
-from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
+from supvisors.core.explain.health import PROBLEMS_MAX, PROCESSES_MAX
+from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
 from supvisors.core.protocol.inputs import MasterRequest, ProbeReport, SetAbsence
 from supvisors.core.protocol.messages import Request
 from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy

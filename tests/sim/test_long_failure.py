@@ -11,7 +11,7 @@ from typing import Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.core.health import group_problems
+from supvisors.core.explain.health import group_problems
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import ApplicationRule, ProcessStatus

@@ -9,7 +9,7 @@ from typing import Final
 
 from supvisors.agent.control_socket import SUMMARY_SHARE
 from supvisors.core import ClusterView
-from supvisors.core.health import AlarmWatch
+from supvisors.core.explain.health import AlarmWatch
 from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import AlarmStatus
 from supvisors.publisher.service import EventService

@@ -1,6 +1,6 @@
 """The structured form of a warning: its cause, its subject, its effect and the commands that help.
 
-The diagnoses of hosts and processes produce findings. `core/health.py` derives the health status
+The diagnoses of hosts and processes produce findings. `core/explain/health.py` derives the health status
 and the grouped problems from them, so neither depends on the text of a warning.
 """
 

@@ -16,6 +16,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
+from supvisors.core.explain.views import Views
 from supvisors.core.operators.backups import HOSTS_ONLY, Backups
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.removal import HostRemovals
@@ -36,7 +37,6 @@ from supvisors.core.orchestration.requests import (
 from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.orchestration.system_stop import SystemStop, ending_after
-from supvisors.core.orchestration.views import Views
 from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_record
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.protocol.messages import Call, ClusterStop, Request, Vote

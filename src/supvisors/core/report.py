@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.diagnosis import diagnose, why_no_master
+from supvisors.core.explain.diagnosis import diagnose, why_no_master
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestrator import Orchestrator

@@ -7,7 +7,7 @@ from typing import Literal
 
 import pytest
 
-from supvisors.core.cluster.diagnosis import RECENT_S
+from supvisors.core.explain.diagnosis import RECENT_S
 from supvisors.core.protocol.inputs import (
     LinkCut,
     LocalTick,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.dry_run import try_request
+from supvisors.core.explain.dry_run import try_request
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest

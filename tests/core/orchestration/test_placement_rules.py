@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.dry_run import try_loss, try_request
+from supvisors.core.explain.dry_run import try_loss, try_request
 from supvisors.core.protocol.inputs import MasterRequest, Started
 from supvisors.core.protocol.messages import Request, RosterEntry
 from supvisors.core.protocol.records import ClusterRecord

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core import Policy
-from supvisors.core.cluster.diagnosis import format_duration
+from supvisors.core.explain.diagnosis import format_duration
 from supvisors.domain.model import (
     BY_COMMAND,
     ApplicationRule,

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.dry_run import try_request
+from supvisors.core.explain.dry_run import try_request
 from supvisors.core.protocol.inputs import DirectCommand
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.status import START_TIMEOUT_S

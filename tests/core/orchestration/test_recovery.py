@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.dry_run import DryRunOutcome, try_loss
+from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
 from supvisors.core.protocol.messages import RequestAction
 from supvisors.core.protocol.outputs import LogEntry
 from supvisors.domain.model import (

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.dry_run import try_loss, try_request
+from supvisors.core.explain.dry_run import try_loss, try_request
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.model import State
 from supvisors.domain.model import (

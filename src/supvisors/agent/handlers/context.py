@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Protocol
 
 from supvisors.core import ClusterView
-from supvisors.core.dry_run import SnapshotSource
+from supvisors.core.explain.dry_run import SnapshotSource
 from supvisors.core.operators.backups import RestorePlan
 from supvisors.core.operators.removal import RemovalPreview
 from supvisors.core.protocol.inputs import (

@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Any
 
 from supvisors.core import ClusterView
-from supvisors.core.health import (
+from supvisors.core.explain.health import (
     PROBLEMS_MAX,
     Problem,
     assess_health,

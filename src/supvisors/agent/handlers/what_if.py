@@ -16,7 +16,7 @@ from supvisors.agent.handlers.context import (
     Computation,
     Deferred,
 )
-from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
+from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.domain.model import AddressState

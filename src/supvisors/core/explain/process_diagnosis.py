@@ -11,10 +11,11 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.cluster.diagnosis import dead_supervisord, format_duration
+from supvisors.core.explain import remedies
+from supvisors.core.explain.diagnosis import dead_supervisord, format_duration
+from supvisors.core.explain.progress import is_missing_replica
 from supvisors.core.findings import Action, Finding, ProblemCause, action
-from supvisors.core.orchestration import explain, remedies
-from supvisors.core.orchestration.progress import is_missing_replica
+from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.slots import application_of
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (

@@ -7,11 +7,11 @@ from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.explain.plans import Plans
+from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
+from supvisors.core.explain.progress import ProgressTracker
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.plans import Plans
-from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
-from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.protocol.records import (
     APPLICATION_STARTS,
