@@ -95,7 +95,9 @@ ALLOWED = {
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core(""),
-    "dump": _allow("core.reconciler core.protocol.records domain", "msgspec", PURE | {"tomllib"}),
+    "agent.dump": _allow(
+        "core.reconciler core.protocol.records domain", "msgspec", PURE | {"tomllib"}
+    ),
     "wire": _allow("utils domain", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config base runtime", "psutil"),
@@ -118,14 +120,14 @@ ALLOWED = {
         "zmq",
     ),
     "agent.handlers": _allow(
-        "api core dump journal domain rules.checks rules.table wire", "msgspec"
+        "agent.dump api core journal domain rules.checks rules.table wire", "msgspec"
     ),
     "plugin": _allow("domain.runs base runtime", "supervisor"),
     "supervisorctl": _allow("base", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(
         "api bus config core journal keys domain publisher rules base runtime storage system wire",
-        "msgspec zmq",
+        "msgspec psutil zmq",
     ),
     "client": _allow("api domain base runtime utils wire", "supervisor zmq"),
     "web": _allow(

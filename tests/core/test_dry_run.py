@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.agent.dump import read_dump
 from supvisors.core import Core, Policy
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
@@ -23,7 +24,6 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
-from supvisors.dump import read_dump
 from tests.core.managed import ManagedCluster
 from tests.sim.faults import storm
 from tests.sim.world import World

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
 from typing import Any
 
+from supvisors.agent.dump import Dump
 from supvisors.core.protocol.records import Assignment, Cause, RunRecord
 from supvisors.core.reconciler.model import (
     Application,
@@ -26,7 +27,6 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import resolve
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Origin, Phase, ProgramReport, Run
-from supvisors.dump import Dump
 
 STEPS_MAX = 60
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.dump import write_dump
+from supvisors.agent.dump import write_dump
 from tests.golden.files import PATHS, SEPARATOR, read_case
 from tests.golden.steps import describe
 

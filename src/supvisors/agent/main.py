@@ -17,10 +17,10 @@ from supvisors.agent.factory import start_agent
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
 from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_link import TapError
+from supvisors.agent.time_slice import shorten_time_slice
 from supvisors.runtime import run_directory
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
-from supvisors.system.time_slice import shorten_time_slice
 
 TAP_VARIABLE = "SUPVISORS_TAP"
 EXIT_REFUSED = 3

@@ -18,7 +18,7 @@ from supvisors.domain.model import ProcessInfo
 from supvisors.system.tasks import in_thread
 
 if TYPE_CHECKING:
-    from supvisors.system.statistics import UsageMeter
+    from supvisors.agent.resource_usage import UsageMeter
 
 #: This must be shorter than the timeout of a call between agents.
 TIMEOUT_S: Final = 4.5
@@ -72,7 +72,7 @@ class LocalStatistics:
         return in_thread(lambda: self._measure(pids))
 
     def _measure(self, pids: dict[str, int] | None) -> str:
-        from supvisors.system.statistics import UsageMeter
+        from supvisors.agent.resource_usage import UsageMeter
 
         with self._lock:
             meter = self._meter or UsageMeter()

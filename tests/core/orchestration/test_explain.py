@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.agent.dump import read_dump
 from supvisors.core.orchestration import explain
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import (
@@ -19,7 +20,6 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy
-from supvisors.dump import read_dump
 from tests.golden.steps import STEPS_MAX, step
 
 CASES = Path(__file__).parents[2] / "golden" / "cases"

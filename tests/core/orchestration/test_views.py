@@ -6,6 +6,7 @@ import cProfile
 from dataclasses import replace
 from itertools import groupby
 
+from supvisors.agent.dump import Dump, read_dump, write_dump
 from supvisors.core.protocol.outputs import LogEntry
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import State
@@ -21,7 +22,6 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.model import ProcessState as S
-from supvisors.dump import Dump, read_dump, write_dump
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 from tests.core.taps import Tap, bodies

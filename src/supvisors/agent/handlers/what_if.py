@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
+from supvisors.agent.dump import Dump, write_dump
 from supvisors.agent.handlers import administration, control, lookup
 from supvisors.agent.handlers.context import (
     CommandContext,
@@ -20,7 +21,6 @@ from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.domain.model import AddressState
-from supvisors.dump import Dump, write_dump
 
 
 def plan_start(context: CommandContext, name: str, strategy: str | int) -> Computation:

@@ -14,9 +14,9 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 import psutil
 
+from supvisors.agent import cgroup
 from supvisors.api.results import DiskBody, HostStatistics, ProcessStatistics
 from supvisors.runtime.process_tree import ProcessStat, ProcessTree
-from supvisors.system import cgroup
 from supvisors.system.memory import measure_memory
 
 #: The shortest time over which a rate is measured, and the longest.

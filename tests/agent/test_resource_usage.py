@@ -12,9 +12,10 @@ from pathlib import Path
 import psutil
 import pytest
 
+from supvisors.agent import cgroup
+from supvisors.agent import resource_usage as statistics
 from supvisors.agent.checks.probes import MemoryProbe
-from supvisors.system import cgroup, statistics
-from supvisors.system.statistics import UsageMeter
+from supvisors.agent.resource_usage import UsageMeter
 from tests.live.harness import wait_for
 from tests.web.harness import running
 
@@ -29,7 +30,7 @@ signal.pause()
 UNPRIVILEGED = """
 import asyncio, os, sys
 from supvisors.agent.checks.probes import MemoryProbe
-from supvisors.system.statistics import UsageMeter
+from supvisors.agent.resource_usage import UsageMeter
 os.setuid(65534)
 (server,) = UsageMeter().processes({"g:server": int(sys.argv[1])})
 print(server["children"], server["memory_bytes"])
