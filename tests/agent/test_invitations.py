@@ -28,7 +28,7 @@ from supvisors.bus.invitation import (
 )
 from supvisors.bus.zmq.invitation_port import send_join_request
 from supvisors.cli.commands.joining import join_cluster, leave_cluster
-from supvisors.cli.conf.key_target import key_target_of
+from supvisors.cli.setup.key_target import key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list

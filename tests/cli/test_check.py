@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.config_checks import examine
-from supvisors.cli.conf.supervisor_conf import read
+from supvisors.cli.setup.config_checks import examine
+from supvisors.cli.setup.supervisor_conf import read
 from tests import ports
 from tests.cli.harness import BASE, RPC, SERVER, SUPERVISORD, run, write
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.commands.migrate import migrate
-from supvisors.cli.conf.event_port import configured_event_port
-from supvisors.cli.conf.section import configured_settings
-from supvisors.cli.conf.supervisor_conf import read
+from supvisors.cli.setup.event_port import configured_event_port
+from supvisors.cli.setup.section import configured_settings
+from supvisors.cli.setup.supervisor_conf import read
 from supvisors.config import ConfigError, ConfigProblem, Settings
 from tests.cli.harness import RPC, run, write
 

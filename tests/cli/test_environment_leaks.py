@@ -7,9 +7,9 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.config_checks import examine
 from supvisors.cli.remote.server import find_server
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.config_checks import examine
 from supvisors.client.errors import CommandError
 from tests.cli.harness import BASE, write
 from tests.live.harness import wait_for

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.section import examine_section
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.section import examine_section
 from tests.cli.harness import BASE, write
 
 EXEC = '<liveness exec="ping"/>'

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.file_change import FileChange
-from supvisors.cli.conf.key_target import key_target_of
-from supvisors.cli.conf.owner import Owner, acting_as
+from supvisors.cli.setup.file_change import FileChange
+from supvisors.cli.setup.key_target import key_target_of
+from supvisors.cli.setup.owner import Owner, acting_as
 from supvisors.rules import parse_rules
 from tests.cli.harness import SERVER, check_one_line, run, write
 from tests.disks import mounted_disk

@@ -17,9 +17,9 @@ import pytest
 import supervisor
 
 import supvisors
-from supvisors.cli.conf import interpreter, interpreter_search, supervisor_conf
-from supvisors.cli.conf.interpreter import InterpreterCheck, Outcome, check_interpreter
-from supvisors.cli.conf.interpreter_search import Interpreter, find_interpreter
+from supvisors.cli.setup import interpreter, interpreter_search, supervisor_conf
+from supvisors.cli.setup.interpreter import InterpreterCheck, Outcome, check_interpreter
+from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter
 from tests.cli.harness import BASE, RPC, run, write
 from tests.intruder import common_directory
 from tests.live import harness

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.commands.joining import _with_backup
-from supvisors.cli.conf.file_change import FileChange
-from supvisors.cli.conf.marked_block import JOIN
+from supvisors.cli.setup.file_change import FileChange
+from supvisors.cli.setup.marked_block import JOIN
 from supvisors.client.errors import CommandError
 
 BLOCK = JOIN.around(["[supvisors]"])

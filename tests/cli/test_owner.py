@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of
-from supvisors.cli.conf.owner import Owner, acting_as, create_directory_for
+from supvisors.cli.setup.key_target import KeyTarget, key_target_of
+from supvisors.cli.setup.owner import Owner, acting_as, create_directory_for
 from supvisors.client.errors import CommandError
 from tests.cli.harness import BASE, write
 from tests.intruder import NOBODY, between_calls, common_directory, run_as_nobody

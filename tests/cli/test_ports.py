@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.ports import examine_ports
-from supvisors.cli.conf.supervisor_conf import read
+from supvisors.cli.setup.ports import examine_ports
+from supvisors.cli.setup.supervisor_conf import read
 from supvisors.config import BUS_PORT_OFFSETS, AddressEntry
 from tests.cli.harness import BASE, SUPERVISORD, write
 from tests.live.harness import free_port

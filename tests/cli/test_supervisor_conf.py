@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from supervisor.options import Options
 
-from supvisors.cli.conf.supervisor_conf import read
+from supvisors.cli.setup.supervisor_conf import read
 from supvisors.client.conf_file import find, search_paths
 from supvisors.client.errors import CommandError
 from tests.cli.harness import BASE, RPC, SERVER, SUPERVISORD, run, write

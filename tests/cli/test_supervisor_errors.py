@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.supervisor_conf import read
-from supvisors.cli.conf.supervisor_errors import HINTS, as_problems
+from supvisors.cli.setup.supervisor_conf import read
+from supvisors.cli.setup.supervisor_errors import HINTS, as_problems
 from tests.cli.harness import write
 
 D = "[supervisord]\n"

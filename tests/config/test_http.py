@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.config_checks import examine
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.config_checks import examine
 from tests.cli.harness import BASE, write
 from tests.intruder import common_directory
 from tests.ports import free_port

@@ -27,8 +27,8 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
-from supvisors.cli.conf.section import settings_of
-from supvisors.cli.conf.supervisor_conf import read
+from supvisors.cli.setup.section import settings_of
+from supvisors.cli.setup.supervisor_conf import read
 from supvisors.config import Settings, digests
 from supvisors.core import Core, CoreOptions
 from supvisors.core.protocol.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from supvisors.cli import main
-from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.setup import supervisor_conf
 from tests.cli.harness import RPC, TIMEOUT_S, check_one_line, run, write
 from tests.cli.test_init import PLAIN, init, snapshot
 from tests.cli.test_interpreter import NOBODY_ID, running

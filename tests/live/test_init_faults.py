@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli import main
-from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.setup import supervisor_conf
 from tests.cli.harness import RPC, TIMEOUT_S, check_one_line, run, write
 from tests.cli.test_init import PLAIN, debian_like, init, snapshot
 from tests.forked import run_forked

@@ -18,8 +18,8 @@ from supvisors.cli.commands import roster
 from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.keys import list_keys
 from supvisors.cli.commands.rotate import rotate
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.section import examine_section
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.section import examine_section
 from supvisors.client.errors import CommandError
 from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.keys import KeyStore

@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from supvisors.cli.conf.starter_rules import starter_rules, with_example
 from supvisors.cli.demo import shop
+from supvisors.cli.setup.starter_rules import starter_rules, with_example
 from supvisors.domain.model import CheckKind
 from supvisors.rules import ClusterRules, parse_rules
 from tests.cli.harness import run

@@ -12,7 +12,7 @@ import zmq
 
 from supvisors.agent.startup import StartupError, keys_in, open_log, prepare_state_dir
 from supvisors.agent.tap_frames import HelloFrame
-from supvisors.cli.conf.owner import Owner, acting_as
+from supvisors.cli.setup.owner import Owner, acting_as
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.keys import KeyStore
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir

@@ -9,10 +9,10 @@ import typer
 
 from supvisors.base.plain_text import json_text
 from supvisors.cli.commands.status import OWN_GROUPS
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
 
 _COLUMNS: Final = {

@@ -9,11 +9,11 @@ from typing import Annotated, Any, Final
 import typer
 
 from supvisors.base.plain_text import in_xml, printable
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.system.atomic_file import write_file

@@ -11,12 +11,12 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
-from supvisors.cli.conf.interpreter import Outcome
-from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.errors import FAILURE, SUCCESS, concealed
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.config_checks import ConfFindings, Finding, Severity, examine
+from supvisors.cli.setup.interpreter import Outcome
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.console import EventConsole
 from supvisors.client import conf_file
 from supvisors.config import EVENT_HOST, OPTIONS

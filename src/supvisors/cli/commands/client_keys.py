@@ -11,9 +11,9 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import as_command_error, key_target_of
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.key_target import as_command_error, key_target_of
 from supvisors.keys import KeyKind, make_pair_file, public_of_file
 
 client = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

@@ -8,12 +8,12 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, send_command
 from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_involves
 from supvisors.cli.remote.targets import connected
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.domain.model import ConciliationStrategy, namespec
 

@@ -10,7 +10,6 @@ from typing import Annotated, Final
 import typer
 
 from supvisors.base.plain_text import printable
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import PLANS, STATUS, print_result, requested, send_command
@@ -31,6 +30,7 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.outcome import Facts, await_running, await_stopped
 from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.targets import check_selection, connected, expand, is_application, resolve
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server

@@ -6,11 +6,11 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_address
+from supvisors.cli.setup.conf_option import ConfOption
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 

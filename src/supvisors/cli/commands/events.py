@@ -24,8 +24,11 @@ from zmq.utils.monitor import recv_monitor_message
 
 from supvisors.base.plain_text import json_text
 from supvisors.cli.commands.history import InterleavedHistory
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.event_port import (
+from supvisors.cli.errors import print_notice, suppress_broken_pipe
+from supvisors.cli.remote.names import as_namespec
+from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.event_port import (
     HostOption,
     KeyOption,
     PortOption,
@@ -34,9 +37,6 @@ from supvisors.cli.conf.event_port import (
     configured_event_port,
     curve_keys_of,
 )
-from supvisors.cli.errors import print_notice, suppress_broken_pipe
-from supvisors.cli.remote.names import as_namespec
-from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.event_history import Emit as EmitPast
 from supvisors.cli.show.event_history import EventQuery, show_history

@@ -13,12 +13,12 @@ from typing import Annotated, Any, Final
 import typer
 
 from supvisors.base.plain_text import printable
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.remote.rolling_update import has_changes, update_in_batches
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError

@@ -12,7 +12,6 @@ from typing import Annotated, Any
 import typer
 
 from supvisors.base.plain_text import json_text, printable
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
@@ -22,6 +21,7 @@ from supvisors.cli.remote.names import (
     check_names,
     is_mentioned,
 )
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError

@@ -8,11 +8,11 @@ from __future__ import annotations
 import typer
 
 from supvisors.cli.commands import backup, directors, fleet, roster
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, send_command
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.remote.targets import connected
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

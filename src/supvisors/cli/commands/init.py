@@ -19,17 +19,17 @@ from supvisors.cli.commands.setup_options import (
     WebOption,
     parse_host_port,
 )
-from supvisors.cli.conf.conf_option import ConfOption, Web
-from supvisors.cli.conf.file_change import FileChange, content_of
-from supvisors.cli.conf.host_setup import EXAMPLE_GROUP, HostSetup
-from supvisors.cli.conf.key_target import KeyTarget
-from supvisors.cli.conf.marked_block import INIT, JOIN
-from supvisors.cli.conf.section import examine_rules
-from supvisors.cli.conf.starter_rules import starter_rules, with_example
-from supvisors.cli.conf.supervisor_conf import ParsedConf
-from supvisors.cli.conf.web_setup import web_or_default
 from supvisors.cli.remote import activate
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup.conf_option import ConfOption, Web
+from supvisors.cli.setup.file_change import FileChange, content_of
+from supvisors.cli.setup.host_setup import EXAMPLE_GROUP, HostSetup
+from supvisors.cli.setup.key_target import KeyTarget
+from supvisors.cli.setup.marked_block import INIT, JOIN
+from supvisors.cli.setup.section import examine_rules
+from supvisors.cli.setup.starter_rules import starter_rules, with_example
+from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.question import YesOption
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files

@@ -27,17 +27,17 @@ from supvisors.bus.zmq.invitation_port import (
     find_route,
     send_join_request,
 )
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.conf_option import Web
-from supvisors.cli.conf.file_change import FileChange, content_of
-from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of
-from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
-from supvisors.cli.conf.section import examine_rules
-from supvisors.cli.conf.supervisor_conf import ParsedConf
-from supvisors.cli.conf.web_setup import web_or_default
 from supvisors.cli.errors import print_notice
 from supvisors.cli.remote import activate, server
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.conf_option import Web
+from supvisors.cli.setup.file_change import FileChange, content_of
+from supvisors.cli.setup.host_setup import RULES_NAME, HostSetup, files_with, has_factory
+from supvisors.cli.setup.key_target import KeyTarget, key_target_of
+from supvisors.cli.setup.marked_block import EXAMPLE, INIT, JOIN
+from supvisors.cli.setup.section import examine_rules
+from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, locate_in_files

@@ -18,9 +18,9 @@ from supvisors.cli.commands.collected_keys import (
     file_label,
     read_key_file,
 )
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore, read_key
 from supvisors.keys.rotation import KeyRotation

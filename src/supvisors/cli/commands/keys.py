@@ -16,9 +16,9 @@ from supvisors.cli.commands.client_keys import client
 from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import key_target_of
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.key_target import key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
 

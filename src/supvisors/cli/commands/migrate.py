@@ -11,15 +11,15 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.config_checks import Severity, examine
-from supvisors.cli.conf.places import value_of
-from supvisors.cli.conf.section import configured_settings
-from supvisors.cli.conf.supervisor_conf import ParsedConf
-from supvisors.cli.conf.supervisor_errors import as_problems
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.config_checks import Severity, examine
+from supvisors.cli.setup.places import value_of
+from supvisors.cli.setup.section import configured_settings
+from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.setup.supervisor_errors import as_problems
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import (

@@ -25,10 +25,10 @@ from supvisors.cli.commands.collected_keys import (
     collect_hint,
     read_key_file,
 )
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import load_settings
-from supvisors.cli.conf.owner import Owner, acting_as, owner_of
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.key_target import load_settings
+from supvisors.cli.setup.owner import Owner, acting_as, owner_of
 from supvisors.client.errors import CommandError
 from supvisors.config import Settings
 from supvisors.config.addresslist import is_name

@@ -10,10 +10,10 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.base.plain_text import printable
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import Body, open_console, print_table
 
 #: Lists of names are wrapped at this width, because a plan can have hundreds of them.

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
 from supvisors.cli.remote.targets import connected
+from supvisors.cli.setup.conf_option import ConfOption
 
 
 def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:

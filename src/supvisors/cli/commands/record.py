@@ -16,8 +16,10 @@ from typing import Annotated, Final, TextIO
 
 import typer
 
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.event_port import (
+from supvisors.cli.errors import print_notice
+from supvisors.cli.remote.reachability import EventPortProbe
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.event_port import (
     HostOption,
     KeyOption,
     PortOption,
@@ -26,8 +28,6 @@ from supvisors.cli.conf.event_port import (
     configured_event_port,
     curve_keys_of,
 )
-from supvisors.cli.errors import print_notice
-from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Status, connect
 from supvisors.client.errors import CommandError

@@ -9,8 +9,8 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.event_port import default_port
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.event_port import default_port
 from supvisors.cli.show.streaming import streaming
 from supvisors.client.errors import CommandError
 from supvisors.publisher import EventPortInUseError

@@ -19,11 +19,11 @@ from supvisors.cli.commands.setup_options import (
     WebOption,
     parse_host_port,
 )
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption, complete_address
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption
 
 

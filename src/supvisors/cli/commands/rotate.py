@@ -9,10 +9,10 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import KeyTarget, key_target_of
 from supvisors.cli.errors import FAILURE, SUCCESS, print_notice
 from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, probe_key
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.key_target import KeyTarget, key_target_of
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
 

@@ -15,13 +15,13 @@ from rich.text import Text
 from supvisors.api.results import NO_LIMIT
 from supvisors.cli.commands.rules_apply import apply_rules, local_conf, read_valid
 from supvisors.cli.commands.rules_check import check_rules
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.section import settings_of
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_name, is_process
 from supvisors.cli.remote.targets import connected
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.section import settings_of
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import Body, open_console, print_table
 from supvisors.client.supervisord import Server

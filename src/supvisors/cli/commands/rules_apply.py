@@ -8,13 +8,13 @@ from typing import Annotated, Any, Final
 import typer
 
 from supvisors.base.plain_text import in_xml, printable
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.section import check_rules_files
-from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.section import check_rules_files
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError

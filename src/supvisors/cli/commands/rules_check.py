@@ -10,11 +10,11 @@ import typer
 from rich.text import Text
 
 from supvisors.cli.commands.check import findings_as_json, print_findings, summarize_findings
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.config_checks import Finding, Severity
-from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.config_checks import Finding, Severity
+from supvisors.cli.setup.section import examine_rules
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 

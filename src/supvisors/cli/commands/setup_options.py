@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.conf_option import Web
+from supvisors.cli.setup.conf_option import Web
 
 _HOST_PORT: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
 

@@ -15,7 +15,6 @@ from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics
 from supvisors.base.plain_text import json_text, printable
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
@@ -25,6 +24,7 @@ from supvisors.cli.remote.names import (
     matches_name,
     namespec_of,
 )
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server

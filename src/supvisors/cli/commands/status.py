@@ -20,10 +20,10 @@ from rich.text import Text
 
 from supvisors.base.plain_text import printable
 from supvisors.cli.commands.plans import print_plans
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.selection import select

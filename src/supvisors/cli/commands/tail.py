@@ -23,7 +23,6 @@ import typer
 from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.base.plain_text import json_text
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
@@ -37,6 +36,7 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.remote.targets import connected, expand
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
 
 TAIL_BYTES: Final = 1600

@@ -14,10 +14,10 @@ import typer
 
 from supvisors.api.roles import Role
 from supvisors.base.plain_text import json_text
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.key_target import key_target_of
 from supvisors.cli.errors import print_notice
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.storage.tokens import TokenStore, new_token, record_of

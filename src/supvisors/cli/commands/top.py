@@ -15,8 +15,9 @@ import typer
 
 from supvisors.base.installation import extra_hint
 from supvisors.cli.commands.http_server import user_name
-from supvisors.cli.conf.conf_option import ConfOption
-from supvisors.cli.conf.event_port import (
+from supvisors.cli.remote.server import find_server
+from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.event_port import (
     HostOption,
     KeyOption,
     PortOption,
@@ -24,7 +25,6 @@ from supvisors.cli.conf.event_port import (
     configured_event_port,
     curve_keys_of,
 )
-from supvisors.cli.remote.server import find_server
 from supvisors.cli.top.agent_client import AgentClient
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Controller

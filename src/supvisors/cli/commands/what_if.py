@@ -9,7 +9,6 @@ import typer
 from supvisors.api.results import DryRunBody
 from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.commands.control import LOCAL, check_placement
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
@@ -24,6 +23,7 @@ from supvisors.cli.remote.names import (
     as_namespec,
 )
 from supvisors.cli.remote.targets import check_selection, connected, is_application, resolve
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server

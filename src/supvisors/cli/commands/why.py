@@ -12,11 +12,11 @@ from rich.text import Text
 
 from supvisors.base.plain_text import printable
 from supvisors.cli.commands.rules import describe_rule
-from supvisors.cli.conf.conf_option import ConfOption
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
 from supvisors.cli.remote.targets import connected, expand
+from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown
 from supvisors.cli.show.tables import (

@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 
 from supervisor.states import ProcessStates
 
-from supvisors.cli.conf.supervisor_conf import ParsedConf
 from supvisors.cli.remote import server
 from supvisors.cli.remote.own_agent import AGENT
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 

@@ -83,7 +83,7 @@ def find_server(conf: str | None) -> Server:
             if _may_exist(found := server_of(file, parser)):
                 return found
     # The file may need supervisord's variables or directory. These modules are slow to import.
-    from supvisors.cli.conf import supervisor_conf, supervisor_errors
+    from supvisors.cli.setup import supervisor_conf, supervisor_errors
 
     reading = supervisor_conf.read(file)
     if reading.parser is None:

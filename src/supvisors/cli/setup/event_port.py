@@ -6,10 +6,10 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.section import configured_settings
-from supvisors.cli.conf.supervisor_errors import as_problems
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.section import configured_settings
+from supvisors.cli.setup.supervisor_errors import as_problems
 from supvisors.client import Curve, conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import OPTIONS, ConfigError, Option

@@ -9,10 +9,10 @@ from __future__ import annotations
 import errno
 from collections.abc import Iterator
 
-from supvisors.cli.conf.owner import acting_as, owner_of
-from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.ports import port_in_use_warnings
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.owner import acting_as, owner_of
+from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.ports import port_in_use_warnings
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings
 from supvisors.config.table import HTTP_PREFIX
 from supvisors.plugin.config_hook import HOOK_PREFIX, SECTION

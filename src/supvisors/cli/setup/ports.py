@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from supvisors.base.files import read_end
-from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import BUS_PORT_OFFSETS, EVENT_HOST, AddressEntry, ConfigProblem
 from supvisors.runtime.liveness_probe import listening
 

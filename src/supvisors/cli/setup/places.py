@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, locate_in_files
 
 

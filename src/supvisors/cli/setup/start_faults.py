@@ -10,11 +10,16 @@ from contextlib import suppress
 
 from supervisor.datatypes import name_to_uid
 
-from supvisors.cli.conf.interpreter_search import Interpreter, missing_conf_path, user_of, uses_file
-from supvisors.cli.conf.owner import Owner, acting_as
-from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.ports import is_held_by_another
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.interpreter_search import (
+    Interpreter,
+    missing_conf_path,
+    user_of,
+    uses_file,
+)
+from supvisors.cli.setup.owner import Owner, acting_as
+from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.ports import is_held_by_another
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES
 

@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.owner import acting_as, create_directory_for, owner_of
-from supvisors.cli.conf.section import settings_of
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.owner import acting_as, create_directory_for, owner_of
+from supvisors.cli.setup.section import settings_of
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import ConfigError, Settings

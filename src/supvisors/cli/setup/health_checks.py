@@ -8,8 +8,8 @@ import shutil
 from collections.abc import Iterator
 from typing import Any, Final
 
-from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.domain.model import Check, CheckKind, namespec
 from supvisors.plugin.config_hook import CHECK_PREFIX, check_command

@@ -10,15 +10,15 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from supvisors.cli.conf.failover import FailoverGap, failover_gaps
-from supvisors.cli.conf.http_server import check_http_server
-from supvisors.cli.conf.interpreter import Outcome, check_interpreter
-from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.ports import examine_ports
-from supvisors.cli.conf.section import examine_section
-from supvisors.cli.conf.start_faults import start_faults
-from supvisors.cli.conf.supervisor_conf import ParsedConf
-from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
+from supvisors.cli.setup.failover import FailoverGap, failover_gaps
+from supvisors.cli.setup.http_server import check_http_server
+from supvisors.cli.setup.interpreter import Outcome, check_interpreter
+from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.ports import examine_ports
+from supvisors.cli.setup.section import examine_section
+from supvisors.cli.setup.start_faults import start_faults
+from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
 from supvisors.domain.model import Topology

@@ -23,27 +23,27 @@ from typing import Final
 
 from supvisors.base.expansion import expand
 from supvisors.base.exposure import exposed
-from supvisors.cli.conf import supervisor_conf
-from supvisors.cli.conf.conf_option import Web
-from supvisors.cli.conf.file_change import FileChange, content_of
-from supvisors.cli.conf.interpreter import check_interpreter
-from supvisors.cli.conf.interpreter_search import (
+from supvisors.cli.demo import example_app
+from supvisors.cli.errors import print_notice
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.conf_option import Web
+from supvisors.cli.setup.file_change import FileChange, content_of
+from supvisors.cli.setup.interpreter import check_interpreter
+from supvisors.cli.setup.interpreter_search import (
     UnknownInterpreterError,
     find_interpreter,
     uses_file,
 )
-from supvisors.cli.conf.key_target import KeyTarget
-from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
-from supvisors.cli.conf.owner import Owner, owner_of
-from supvisors.cli.conf.places import value_of
-from supvisors.cli.conf.ports import examine_ports
-from supvisors.cli.conf.section import settings_of
-from supvisors.cli.conf.start_faults import configured_user, is_denied, start_faults
-from supvisors.cli.conf.supervisor_conf import ParsedConf
-from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_problems
-from supvisors.cli.conf.web_setup import certificate_files, web_options
-from supvisors.cli.demo import example_app
-from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.key_target import KeyTarget
+from supvisors.cli.setup.marked_block import EXAMPLE, MarkedBlock
+from supvisors.cli.setup.owner import Owner, owner_of
+from supvisors.cli.setup.places import value_of
+from supvisors.cli.setup.ports import examine_ports
+from supvisors.cli.setup.section import settings_of
+from supvisors.cli.setup.start_faults import configured_user, is_denied, start_faults
+from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems
+from supvisors.cli.setup.web_setup import certificate_files, web_options
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, ConfigProblem, Settings, locate_in_files

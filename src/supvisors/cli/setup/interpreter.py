@@ -22,12 +22,12 @@ from supervisor.options import VERSION
 
 from supvisors import __version__
 from supvisors.base.installation import classic_conflict, source_arguments
-from supvisors.cli.conf.interpreter_search import (
+from supvisors.cli.setup.interpreter_search import (
     Interpreter,
     UnknownInterpreterError,
     find_interpreter,
 )
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.plugin.config_hook import TAP_VARIABLE
 from supvisors.runtime import pid_table_files

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from supvisors.base.expansion import ExpansionError, expand, without_environment
-from supvisors.cli.conf.supervisor_conf import ParsedConf, SupervisorError
+from supvisors.cli.setup.supervisor_conf import ParsedConf, SupervisorError
 from supvisors.config import ConfigProblem, locate_in_files
 from supvisors.plugin.config_hook import FACTORY
 

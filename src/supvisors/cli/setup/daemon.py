@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from supervisor.datatypes import name_to_uid
 
-from supvisors.cli.conf.interpreter_search import Interpreter, running_with, unit_user
 from supvisors.cli.errors import conceal_in_messages
+from supvisors.cli.setup.interpreter_search import Interpreter, running_with, unit_user
 from supvisors.client import conf_file
 
 #: The options that distinguish the supervisords that share one file.

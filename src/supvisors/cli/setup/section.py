@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.base.releases import stable_path
-from supvisors.cli.conf.health_checks import check_command_warnings, health_check_errors
-from supvisors.cli.conf.places import problem_at, value_of
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
+from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import ClusterRules, lint_rules, parse_files, read_configured_files, read_file

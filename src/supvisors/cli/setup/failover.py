@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from supvisors.cli.conf.places import problem_at
-from supvisors.cli.conf.supervisor_conf import ParsedConf
+from supvisors.cli.setup.places import problem_at
+from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, Settings
 from supvisors.domain.model import (
     ALL_ADDRESSES,

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from supvisors.base.installation import extra_hint
-from supvisors.cli.conf.conf_option import Web
-from supvisors.cli.conf.ports import bind_error
 from supvisors.cli.errors import print_notice
+from supvisors.cli.setup.conf_option import Web
+from supvisors.cli.setup.ports import bind_error
 from supvisors.client.errors import CommandError
 from supvisors.config import BUS_PORT_OFFSETS, OPTIONS, Settings
 from supvisors.system.host_facts import own_names

@@ -26,13 +26,13 @@ from typing import TYPE_CHECKING, Final
 
 from supvisors.base.exposure import exposed
 from supvisors.base.files import read_end
-from supvisors.cli.conf.owner import Owner
+from supvisors.cli.setup.owner import Owner
 from supvisors.client.conf_file import search_paths
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
 from supvisors.runtime.pid_table import boot_ns, start_time
 
 if TYPE_CHECKING:
-    from supvisors.cli.conf.supervisor_conf import ParsedConf
+    from supvisors.cli.setup.supervisor_conf import ParsedConf
 
 #: In systemd's order of precedence.
 UNIT_DIRECTORIES = (

@@ -26,8 +26,8 @@ from supervisor.options import (
 )
 
 from supvisors.base.expansion import expand, strict_expansion
-from supvisors.cli.conf.daemon import find_daemon, paths_of
-from supvisors.cli.conf.interpreter_search import Interpreter
+from supvisors.cli.setup.daemon import find_daemon, paths_of
+from supvisors.cli.setup.interpreter_search import Interpreter
 from supvisors.client.supervisord import Server, server_of
 from supvisors.config.classic import ClassicContext
 from supvisors.domain.model import namespec, process_index
