@@ -25,7 +25,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package drill fuzz-java fuzz-cpp clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs ui screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package drill fuzz-java fuzz-cpp clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -48,7 +48,7 @@ fast: $(DEV)  ## run the quick tests, which start no supervisord
 
 setup:  ## install the test tools, as far as your permissions allow (`make test` does this too)
 	@$(MAKE) --no-print-directory --jobs=4 \
-	  setup-python setup-java setup-go setup-http setup-cpp setup-page setup-net setup-top setup-nats \
+	  setup-python setup-java setup-go setup-http setup-cpp setup-ui setup-net setup-top setup-nats \
 	  setup-redis setup-supervisor setup-notify setup-package
 
 # A tool that cannot be installed does not stop the run: the test runner reports it as missing.
@@ -82,7 +82,7 @@ test-cpp: setup-python setup-cpp  ## build and test the C++ client
 test-interop: setup-python setup-java setup-cpp  ## test the Python, Java and C++ clients together
 	@$(TEST) --part interop $(ARGS)
 
-test-browser: setup-python setup-page setup-net  ## test the web UI in Chromium; LONG=1 runs the demo from a fresh clone
+test-browser: setup-python setup-ui setup-net  ## test the web UI in Chromium; LONG=1 runs the demo from a fresh clone
 	@$(if $(LONG),SUPVISORS_LIVE_LONG=1) $(TEST) --part browser $(ARGS)
 
 test-netns: setup-python setup-net setup-package  ## run the tests in network namespaces (needs root)
@@ -128,12 +128,12 @@ lint-workflows:  ## check the GitHub Actions workflows; uses actionlint from the
 docs: $(DEV)  ## build the documentation site in build/docs; a broken link is an error
 	$(BIN)/mkdocs build
 
-page:  ## format, check and build the web UI from the sources in page/
-	@sh $(SETUP) page
-	cd page && npm run --silent fmt && npm run --silent check && npm run --silent build
+ui:  ## format, check and build the web UI from the sources in ui/
+	@sh $(SETUP) ui
+	cd ui && npm run --silent fmt && npm run --silent check && npm run --silent build
 
 screenshots: $(DEV)  ## retake the README's screenshots and animation from a real cluster (one minute)
-	@sh $(SETUP) page
+	@sh $(SETUP) ui
 	@sh $(SETUP) font
 	$(BIN)/python -m tools.screenshots
 
@@ -143,11 +143,11 @@ live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"
 live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with longer and more frequent faults
 	@sh $(SETUP) net
 	@sh $(SETUP) notify
-	@sh $(SETUP) page
+	@sh $(SETUP) ui
 	@sh $(SETUP) firefox
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page tests/sim/test_topology_moves.py \
+	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/ui tests/sim/test_topology_moves.py \
 		tests/bench tests/contract/test_flood_limit.py tests/contract/test_nats_tls.py \
 		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py \
 		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
@@ -231,7 +231,7 @@ fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/ruff check --fix .
 
 clean:  ## remove all generated files, including .venv
-	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist page/node_modules
+	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist ui/node_modules
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # Install once, and again when a prerequisite changes. The development set-up includes the other.

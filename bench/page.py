@@ -25,9 +25,9 @@ from bench.goals import Goal, Scorecard
 from bench.table import percentiles_ms, row
 from supvisors.domain.model import ProcessState
 from tests.live.managed import managed
-from tests.page.browser import Tab, chromium, profile
-from tests.page.large import HOSTS, PROCESSES, change, fill, tick
-from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop
+from tests.ui.browser import Tab, chromium, profile
+from tests.ui.large import HOSTS, PROCESSES, change, fill, tick
+from tests.ui.shop import OPTIONS, PROGRAMS, RULES, Shop
 from tests.web.synthetic import SyntheticAgent, synthetic
 
 RATE_PER_S = 500

@@ -20,7 +20,7 @@ import hypothesis
 import pytest
 
 #: Folders whose tests start real programs: `make check` leaves them out.
-SLOW_FOLDERS = {"live", "docs", "page", "web"}
+SLOW_FOLDERS = {"live", "docs", "ui", "web"}
 
 TESTS = Path(__file__).parent
 _OWN_BASETEMP = pytest.StashKey[str]()

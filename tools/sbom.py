@@ -53,7 +53,7 @@ def sbom(lock: str, version: str) -> dict[str, Any]:
 
 def page_libraries() -> list[dict[str, Any]]:
     """Return the components that are bundled into the web UI."""
-    packages = json.loads((ROOT / "page" / "package-lock.json").read_text())["packages"]
+    packages = json.loads((ROOT / "ui" / "package-lock.json").read_text())["packages"]
     return [
         _component("library", path.removeprefix("node_modules/"), package["version"], "npm")
         for path, package in packages.items()

@@ -5,7 +5,7 @@
 #   setup.sh dev   the same, plus the Python tools for `make check` and `make test`
 #   setup.sh cpp   g++, clang, CMake, valgrind and the libraries of the C++ client
 #   setup.sh java  JDK 17 and Maven
-#   setup.sh page  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
+#   setup.sh ui  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
 #   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
 #   setup.sh font  the font of the screenshots in the documentation
 #   setup.sh net   ip, for network namespaces
@@ -188,12 +188,12 @@ install_old_supervisor() {
 }
 
 install_page_tools() {
-    ! cmp -s page/package-lock.json page/node_modules/.installed || return 0
+    ! cmp -s ui/package-lock.json ui/node_modules/.installed || return 0
     node -e 'process.exit(+(process.version.localeCompare("v20.19", "en", { numeric: true }) < 0))' \
         2>/dev/null || return 1
     say "installing the web UI's packages with npm"
-    (cd page && npm ci --silent --ignore-scripts --no-audit && cp package-lock.json node_modules/.installed) ||
-        fail "npm could not install: run 'npm ci' in page/ to see why, then make again"
+    (cd ui && npm ci --silent --ignore-scripts --no-audit && cp package-lock.json node_modules/.installed) ||
+        fail "npm could not install: run 'npm ci' in ui/ to see why, then make again"
 }
 
 case ${1:-} in
@@ -217,7 +217,7 @@ java)
     has_java || debian openjdk-17-jdk-headless maven && has_java ||
         fail "JDK 17 or Maven is missing; as root, run 'apt-get install openjdk-17-jdk-headless maven'"
     ;;
-page)
+ui)
     command -v chromium-headless-shell >/dev/null ||
         debian chromium-headless-shell fonts-dejavu-core || ensure chromium chromium
     install_page_tools || say "Node.js 20.19 or newer is missing, so the web UI cannot be built"
@@ -250,5 +250,5 @@ redis)
     ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | firefox | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | ui | firefox | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

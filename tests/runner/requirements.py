@@ -25,7 +25,7 @@ ROOT = Path(__file__).parents[2]
 PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
 OLD_SUPERVISOR = PEERS / "supervisor-4.2"
-AXE = ROOT / "page/node_modules/axe-core/axe.min.js"
+AXE = ROOT / "ui/node_modules/axe-core/axe.min.js"
 
 PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools", "extended")
 

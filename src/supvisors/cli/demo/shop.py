@@ -89,7 +89,7 @@ RULES: Final = """\
 
 #: The file with the tour's messages, in the directory of the first host.
 NARRATION_FILE: Final = "narration.txt"
-#: The web UI shows the log of this program as the narration (`page/src/main.tsx`).
+#: The web UI shows the log of this program as the narration (`ui/src/main.tsx`).
 _NARRATOR: Final = f"""
 [group:supvisors_demo]
 programs = narrator

@@ -17,7 +17,7 @@ from playwright.sync_api import Browser, BrowserContext, expect
 from tests.architecture.tree import ROOT
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
-from tests.page.browser import SMALL_TARGETS, VIEWS, Tab, profile
+from tests.ui.browser import SMALL_TARGETS, VIEWS, Tab, profile
 from tests.web.harness import succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")

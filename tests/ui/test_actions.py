@@ -13,8 +13,8 @@ from playwright.sync_api import BrowserContext, expect
 from tests.cli.harness import run
 from tests.live.harness import alive, wait_for
 from tests.live.managed import wait_copies
-from tests.page.browser import VIEWS, Tab
-from tests.page.shop import RULES, Shop
+from tests.ui.browser import VIEWS, Tab
+from tests.ui.shop import RULES, Shop
 
 pytestmark = pytest.mark.needs("chromium", "npm")
 

@@ -27,8 +27,8 @@ from supvisors.domain.model import (
 from supvisors.publisher import publisher
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.live.harness import wait_for
-from tests.page.browser import ARTEFACTS, Tab, profile
-from tests.page.large import change, fill, problem, status_of, tick
+from tests.ui.browser import ARTEFACTS, Tab, profile
+from tests.ui.large import change, fill, problem, status_of, tick
 from tests.web.synthetic import SyntheticAgent, synthetic
 
 pytestmark = pytest.mark.needs("chromium", "npm")

@@ -22,13 +22,13 @@ def files(directory: Path = Path(STATIC)) -> dict[str, bytes]:
 
 @pytest.mark.needs("npm")
 def test_ui_sources_pass_format_type_and_unit_checks() -> None:
-    succeed("npm", "run", "check", cwd=ROOT / "page")
+    succeed("npm", "run", "check", cwd=ROOT / "ui")
 
 
 @pytest.mark.needs("npm")
 def test_rebuild_reproduces_the_committed_files(tmp_path: Path) -> None:
-    succeed("npm", "run", "build", "--", "--outDir", tmp_path, cwd=ROOT / "page")
-    assert not {name for name, _ in files(tmp_path).items() ^ files().items()}, "run 'make page'"
+    succeed("npm", "run", "build", "--", "--outDir", tmp_path, cwd=ROOT / "ui")
+    assert not {name for name, _ in files(tmp_path).items() ^ files().items()}, "run 'make ui'"
 
 
 def test_all_ui_files_are_served() -> None:

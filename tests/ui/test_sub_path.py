@@ -15,7 +15,7 @@ import pytest
 from playwright.sync_api import BrowserContext, expect
 
 from supvisors.api.roles import Role
-from tests.page.browser import Tab
+from tests.ui.browser import Tab
 from tests.web.harness import hosted
 
 pytestmark = pytest.mark.needs("chromium", "npm")

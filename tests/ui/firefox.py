@@ -12,8 +12,8 @@ from typing import Any
 from websockets.sync.client import ClientConnection, connect
 
 from tests.live.harness import TIMEOUT_S, wait_for
-from tests.page.browser import VIOLATIONS
 from tests.ports import free_port
+from tests.ui.browser import VIOLATIONS
 from tests.web.harness import running
 
 

@@ -15,8 +15,8 @@ from tests.cli.harness import run
 from tests.live.managed import wait_copies
 from tests.live.netkeys import make_keys
 from tests.live.netns import net_cluster
-from tests.page.browser import Tab
-from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop, cable
+from tests.ui.browser import Tab
+from tests.ui.shop import OPTIONS, PROGRAMS, RULES, Shop, cable
 
 pytestmark = pytest.mark.needs("chromium", "npm")
 

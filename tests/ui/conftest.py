@@ -8,8 +8,8 @@ import pytest
 from playwright.sync_api import Browser, BrowserContext
 
 from tests.live.managed import managed
-from tests.page.browser import chromium, profile
-from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop
+from tests.ui.browser import chromium, profile
+from tests.ui.shop import OPTIONS, PROGRAMS, RULES, Shop
 
 
 @pytest.fixture(scope="module")

@@ -16,8 +16,8 @@ from playwright.sync_api import BrowserContext, Locator, Position, expect
 
 from supvisors.api.roles import Role
 from tests.live.harness import wait_for
-from tests.page.browser import VIEWS, Tab
 from tests.ports import internal_port
+from tests.ui.browser import VIEWS, Tab
 from tests.web.harness import Host, hosted, succeed
 
 pytestmark = pytest.mark.needs("chromium", "npm")

@@ -13,9 +13,9 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from tests.live.managed import wait_copies
-from tests.page.browser import SMALL_TARGETS, Tab, profile
-from tests.page.shop import Shop
-from tests.page.showcase import showcase
+from tests.ui.browser import SMALL_TARGETS, Tab, profile
+from tests.ui.shop import Shop
+from tests.ui.showcase import showcase
 
 pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
 

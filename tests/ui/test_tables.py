@@ -6,9 +6,9 @@ import pytest
 from playwright.sync_api import BrowserContext, expect
 
 from tests.live.harness import wait_for
-from tests.page.browser import Tab
-from tests.page.shop import Shop
-from tests.page.test_actions import finish
+from tests.ui.browser import Tab
+from tests.ui.shop import Shop
+from tests.ui.test_actions import finish
 
 pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
 

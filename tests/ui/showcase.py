@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.live.managed import managed, programs
-from tests.page.shop import OPTIONS, Shop
+from tests.ui.shop import OPTIONS, Shop
 
 #: If beta fails, the database and a web server move to gamma, and the recorder stays down.
 RULES = """<root><application name="shop"><start_sequence>1</start_sequence>

@@ -18,9 +18,9 @@ from playwright.sync_api import Browser, BrowserContext, ViewportSize, expect
 
 from tests.live.harness import wait_for
 from tests.live.managed import copies, managed, wait_copies
-from tests.page.browser import Tab, profile
-from tests.page.firefox import firefox
-from tests.page.shop import OPTIONS, PROGRAMS, Shop
+from tests.ui.browser import Tab, profile
+from tests.ui.firefox import firefox
+from tests.ui.shop import OPTIONS, PROGRAMS, Shop
 
 #: Everything starts on beta. The database fails over to gamma, and the web servers do not.
 RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
