@@ -178,6 +178,7 @@ def test_console_may_send_commands_but_a_plain_member_may_only_query(
     desk = hosts.by_name["desk"].rpc().supvisors
     desk.enable("shop:db")
     wait_for(lambda: not is_disabled(), hosts.logs)
+    hosts.status("far")
     with pytest.raises(Fault, match="shop:db is stopped in the whole cluster"):
         far.rpc().supervisor.startProcess("shop:db")
     desk.start_application(0, "shop", True)
