@@ -45,8 +45,7 @@ def _core(internal: str) -> Allowed:
 
 #: The modules that all decision-making packages of the core may import.
 _CORE_BASE = (
-    "core.protocol.messages core.protocol.inputs core.protocol.outputs core.clock core.outbox core.state core.shared "
-    "core.rejections core.protocol.records core.findings"
+    "core.protocol core.clock core.outbox core.state core.shared core.rejections core.findings"
 )
 
 #: One row per package, plus the layers inside `core`, and a stricter row for `agent.handlers`. The
@@ -62,6 +61,7 @@ ALLOWED = {
         "lxml",
         PURE | {"glob", "graphlib", "hashlib", "importlib", "os", "urllib"},
     ),
+    "core.protocol": _core(""),
     "core.protocol.records": _core(""),
     "core.protocol.messages": _core("core.protocol.records"),
     "core.reconciler": _core("core.protocol.records"),
@@ -103,20 +103,19 @@ ALLOWED = {
     "system": _allow("api config base runtime", "psutil"),
     "keys": _allow("base runtime system", "zmq"),
     "storage": _allow(
-        "api config core.protocol.inputs core.protocol.messages core.protocol.outputs core.plausibility core.protocol.records keys "
-        "domain base runtime system",
+        "api config core.plausibility core.protocol keys domain base runtime system",
         "msgspec",
     ),
     "bus": _allow(
-        "core.protocol.inputs core.protocol.messages core.protocol.outputs core.plausibility core.protocol.records keys domain "
-        "storage.table_format system",
+        "core.plausibility core.protocol keys domain storage.table_format system",
         "msgspec nats zmq",
     ),
     "journal": _allow(
         "bus core.protocol.messages core.protocol.outputs domain system wire", "msgspec"
     ),
     "publisher": _allow(
-        "bus.zmq.curve core.protocol.messages core.protocol.outputs journal keys domain system utils wire",
+        "bus.zmq.curve core.protocol.messages core.protocol.outputs journal keys domain "
+        "system utils wire",
         "zmq",
     ),
     "agent.handlers": _allow(
@@ -138,7 +137,8 @@ ALLOWED = {
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
         "client config "
-        "keys domain plugin.config_hook plugin.rpc publisher recording rules base runtime storage system "
+        "keys domain plugin.config_hook plugin.rpc publisher recording rules base runtime "
+        "storage system "
         "utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),

@@ -46,7 +46,7 @@ def test_the_table_names_only_existing_modules() -> None:
 
 def test_import_table_has_a_row_for_every_package() -> None:
     rows = {name for name in ALLOWED if not name.startswith("core.")}
-    assert rows == {*packages(), "agent.handlers"}
+    assert rows == {*packages(), "agent.dump", "agent.handlers"}
 
 
 def test_rows_only_refer_to_earlier_rows() -> None:

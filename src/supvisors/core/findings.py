@@ -1,7 +1,7 @@
 """The structured form of a warning: its cause, its subject, its effect and the commands that help.
 
-The diagnoses of hosts and processes produce findings. `core/explain/health.py` derives the health status
-and the grouped problems from them, so neither depends on the text of a warning.
+The diagnoses of hosts and processes produce findings. `core/explain/health.py` derives the health
+status and the grouped problems from them, so neither depends on the text of a warning.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Converts the values of `supvisors.domain.runs` to and from JSON, with the standard library only."""
+"""Converts the values of `domain.runs` to and from JSON, with the standard library only."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ def as_namespec(name: str) -> str:
 
 
 def namespec_of(body: Mapping[str, Any]) -> str:
-    """Return `group:name` of a process status, without the slow import of `supvisors.domain.model`."""
+    """Return `group:name` of a process status, without the slow import of `domain.model`."""
     return f"{body['application_name']}:{body['process_name']}"
 
 
