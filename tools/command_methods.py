@@ -9,7 +9,7 @@ from pathlib import Path
 
 from supvisors.api.table import SPECS, CommandSpec, Parameter
 
-TARGET = Path(__file__).parents[1] / "src" / "supvisors" / "client" / "commands" / "methods.py"
+TARGET = Path(__file__).parents[1] / "src" / "supvisors" / "client" / "methods.py"
 HEAD = '''"""One typed method for each command. `make fmt` writes this file from their table.
 
 Do not edit it by hand; change the command table or the generator instead.
@@ -17,22 +17,47 @@ Do not edit it by hand; change the command table or the generator instead.
 
 from __future__ import annotations
 
-from typing import Any, cast
+from collections.abc import Callable, Coroutine
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 
 from supvisors.api import results
 
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
 
 class CommandMethods:
-    """The methods of `Commands`; `docs/http-api.md` explains their parameters."""
+    """The commands as blocking methods; `docs/http-api.md` explains their parameters."""
 
-    async def _call(self, name: str, *params: Any) -> Any:
+    def _call(self, name: str, *params: Any) -> Any:
         raise NotImplementedError
+'''
+ASYNC_HEAD = '''
+
+def _async(
+    method: Callable[Concatenate[CommandMethods, _P], _T],
+) -> Callable[Concatenate[AsyncCommandMethods, _P], Coroutine[Any, Any, _T]]:
+    @wraps(method)
+    async def call(self: AsyncCommandMethods, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+        return await self._run(lambda client: method(client, *args, **kwargs))
+
+    return call
+
+
+class AsyncCommandMethods:
+    """The same methods as coroutines."""
+
+    async def _run(self, call: Callable[[CommandMethods], _T]) -> _T:
+        raise NotImplementedError
+
 '''
 
 
 def source() -> str:
     """Return the text of the file, formatted."""
-    text = HEAD + "".join(map(_method, SPECS.values()))
+    text = HEAD + "".join(map(_method, SPECS.values())) + ASYNC_HEAD
+    text += "".join(f"    {name} = _async(CommandMethods.{name})\n" for name in SPECS)
     ruff = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(TARGET)]
     return subprocess.run(ruff, input=text, capture_output=True, text=True, check=True).stdout
 
@@ -41,10 +66,10 @@ def _method(spec: CommandSpec) -> str:
     needed = [_declared(each) for each in spec.parameters if each.default is None]
     optional = [_declared(each) for each in spec.parameters if each.default is not None]
     signature = ", ".join(["self", *needed, *(["*", *optional] if optional else [])])
-    call = f"await self._call({', '.join([repr(spec.name), *(p.name for p in spec.parameters)])})"
+    call = f"self._call({', '.join([repr(spec.name), *(p.name for p in spec.parameters)])})"
     result = inspect.formatannotation(spec.result).replace("supvisors.api.", "")
     body = call if spec.result is None else f"return cast({result}, {call})"
-    head = f"async def {spec.name}({signature}) -> {result}:"
+    head = f"def {spec.name}({signature}) -> {result}:"
     return f'\n    {head}\n        """{spec.summary}"""\n        {body}\n'
 
 

@@ -11,7 +11,7 @@ import os
 import re
 import socket
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -27,10 +27,12 @@ from supervisor.xmlrpc import (
     getFaultDescription,
 )
 
+from supvisors.api.table import SPECS
 from supvisors.base.expansion import expand
 from supvisors.base.plain_text import in_xml
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
+from supvisors.client.methods import CommandMethods
 from supvisors.client.server_url import is_url
 
 #: Longer than the plugin waits for its agent, so that the user sees the plugin's error.
@@ -42,6 +44,8 @@ DEFAULT_URL: Final = "http://localhost:9001"
 UNAUTHORIZED: Final = 401
 #: The start of the `Server` header that supervisord sends.
 SOFTWARE: Final = "Medusa"
+#: XML-RPC has no null, and sends '' for these facts.
+_NULLABLE: Final = ("exit_code", "signal", "run_time_ms")
 _FAULT_NAME: Final = re.compile(r"[A-Z_]+: ")
 
 
@@ -65,6 +69,36 @@ class Server:
     def url_origin(self) -> str:
         """Where the user can correct the URL, for messages."""
         return f"serverurl in {self.file}" if self.file else "the URL"
+
+
+@dataclass(frozen=True)
+class AgentClient(CommandMethods):
+    """Calls the agent of a supervisord. Every method raises `CommandError` if the call fails.
+
+    Attributes:
+        warn: receives the message if a command was applied but not saved.
+        timeout_s: the timeout of each call, or None for one that suits the command.
+    """
+
+    server: Server
+    warn: Callable[[str], None]
+    timeout_s: float | None = None
+
+    def with_timeout(self, timeout_s: float) -> AgentClient:
+        """Return a client for the same agent with another timeout."""
+        return replace(self, timeout_s=timeout_s)
+
+    def _call(self, name: str, *params: Any) -> Any:
+        spec = SPECS[name]
+        values = {each.name: value for each, value in zip(spec.parameters, params, strict=True)}
+        if "offset" in values:  # the integers of XML-RPC have only 32 bits
+            values["offset"] = str(values["offset"])
+        is_slow = values.get("wait", spec.is_slow)
+        timeout_s = self.timeout_s or (WAIT_TIMEOUT_S if is_slow else ANSWER_TIMEOUT_S)
+        result = call(self.server, name, *values.values(), timeout_s=timeout_s, warn=self.warn)
+        if name == "get_process_facts":
+            return [each | {key: None for key in _NULLABLE if each[key] == ""} for each in result]
+        return result
 
 
 class _UnixConnection(UnixStreamHTTPConnection):  # type: ignore[misc]

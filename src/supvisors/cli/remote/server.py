@@ -16,7 +16,12 @@ from supvisors.cli.errors import print_error
 from supvisors.client import conf_file, supervisord
 from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
-from supvisors.client.supervisord import ANSWER_TIMEOUT_S, Server, server_of
+from supvisors.client.supervisord import ANSWER_TIMEOUT_S, AgentClient, Server, server_of
+
+
+def connect(conf: str | None) -> AgentClient:
+    """Return a client for the agent of a configuration file or URL; see `find_server`."""
+    return AgentClient(find_server(conf), print_error)
 
 
 def call(conf: str | None, method: str, *params: object) -> Any:

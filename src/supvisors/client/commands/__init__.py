@@ -9,20 +9,22 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Final, Self
+from typing import Final, Self, TypeVar
 
-from supvisors.api.table import SPECS
-from supvisors.client.commands.methods import CommandMethods
-from supvisors.client.commands.transports import CommandFailed, over_http, over_xmlrpc
+from supvisors.client.commands.transports import CommandFailed, HttpClient, XmlRpcClient
+from supvisors.client.methods import AsyncCommandMethods, CommandMethods
 
 __all__ = ["CommandFailed", "Commands"]
 
 #: The maximum number of concurrent calls. Further calls wait for a free thread.
 CALLS_AT_A_TIME: Final = 32
 
+_T = TypeVar("_T")
 
-class Commands(CommandMethods):
+
+class Commands(AsyncCommandMethods):
     """An asyncio client with one method for each command.
 
     Use it as `async with Commands(conf_or_url) as cluster`. Every method raises `CommandFailed` if
@@ -47,13 +49,13 @@ class Commands(CommandMethods):
         tls: ssl.SSLContext | None = None,
     ) -> None:
         if isinstance(target, str) and target.startswith(("http://", "https://")):
-            self._send = over_http(target, token, tls)
+            self._client: CommandMethods = HttpClient(target, token, tls)
         elif token is not None:
             raise ValueError(
                 "token requires the URL of the HTTP server. Hint: pass a URL or omit token"
             )
         else:
-            self._send = over_xmlrpc(None if target is None else os.fspath(target))
+            self._client = XmlRpcClient(None if target is None else os.fspath(target))
         self._threads = ThreadPoolExecutor(CALLS_AT_A_TIME, "supvisors-commands")
 
     async def __aenter__(self) -> Self:
@@ -62,6 +64,5 @@ class Commands(CommandMethods):
     async def __aexit__(self, *_error: object) -> None:
         self._threads.shutdown(wait=False, cancel_futures=True)
 
-    async def _call(self, name: str, *params: Any) -> Any:
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._threads, self._send, SPECS[name], params)
+    async def _run(self, call: Callable[[CommandMethods], _T]) -> _T:
+        return await asyncio.get_running_loop().run_in_executor(self._threads, call, self._client)

@@ -8,23 +8,24 @@ from __future__ import annotations
 import json
 import ssl
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Any, Final
 from urllib.parse import quote, urlencode, urlsplit
 from xmlrpc.client import Fault
 
+from supervisor.xmlrpc import getFaultDescription
+
 from supvisors.api.control_socket import UNAVAILABLE
-from supvisors.api.table import CommandSpec
+from supvisors.api.table import SPECS, CommandSpec
+from supvisors.client import supervisord
+from supvisors.client.errors import CommandError
+from supvisors.client.methods import CommandMethods
 
 #: Longer than the times for which the server waits for its agent, for a query and for an action.
 QUERY_TIMEOUT_S: Final = 30.0
 ACTION_TIMEOUT_S: Final = 630.0
-#: XML-RPC has no null, and sends '' for these facts.
-_NULLABLE: Final = ("exit_code", "signal", "run_time_ms")
-
-Send = Callable[[CommandSpec, Sequence[Any]], Any]
 
 
 class CommandFailed(Exception):  # noqa: N818 - published name of the Python client
@@ -40,57 +41,56 @@ class CommandFailed(Exception):  # noqa: N818 - published name of the Python cli
         self.fault = fault
 
 
-def over_http(url: str, token: str | None, tls: ssl.SSLContext | None) -> Send:
-    """Return a function that sends commands to the HTTP server at `url`."""
-    parts = urlsplit(url)
-    headers = {"Accept": "application/json", "Content-Type": "application/json"}
-    headers |= {"Authorization": f"Bearer {token.strip()}"} if token is not None else {}
+class HttpClient(CommandMethods):
+    """Sends commands to the HTTP server at `url`."""
 
-    def connect(timeout_s: float) -> HTTPConnection:
-        if parts.scheme == "https":
-            return HTTPSConnection(parts.netloc, timeout=timeout_s, context=tls)
-        return HTTPConnection(parts.netloc, timeout=timeout_s)
+    def __init__(self, url: str, token: str | None, tls: ssl.SSLContext | None) -> None:
+        self._url = urlsplit(url)
+        self._tls = tls
+        self._headers = {"Accept": "application/json", "Content-Type": "application/json"}
+        if token is not None:
+            self._headers["Authorization"] = f"Bearer {token.strip()}"
 
-    def send(spec: CommandSpec, params: Sequence[Any]) -> Any:
+    def _connect(self, timeout_s: float) -> HTTPConnection:
+        if self._url.scheme == "https":
+            return HTTPSConnection(self._url.netloc, timeout=timeout_s, context=self._tls)
+        return HTTPConnection(self._url.netloc, timeout=timeout_s)
+
+    def _call(self, name: str, *params: Any) -> Any:
+        spec = SPECS[name]
         path, body = _request(spec, params)
         fault = UNAVAILABLE
         try:
-            with closing(connect(_timeout_s(spec))) as connection:
+            with closing(self._connect(_timeout_s(spec))) as connection:
                 connection.connect()
                 fault = "NO_ANSWER"
-                connection.request(spec.method, parts.path.rstrip("/") + path, body, headers)
+                connection.request(
+                    spec.method, self._url.path.rstrip("/") + path, body, self._headers
+                )
                 with connection.getresponse() as response:
                     status = response.status
                     response_body = json.load(response)
         except (OSError, HTTPException, ValueError) as error:
             text = (
-                f"no valid response from {url} ({error}). Hint: check the URL and the HTTP server"
+                f"no valid response from {self._url.geturl()} ({error}). "
+                "Hint: check the URL and the HTTP server"
             )
             raise CommandFailed(fault, text) from error
         return _result(spec, status, response_body)
 
-    return send
 
+class XmlRpcClient(CommandMethods):
+    """Sends commands to the supervisord of a configuration file."""
 
-def over_xmlrpc(conf: str | None) -> Send:
-    """Return a function that sends commands to the supervisord of a configuration file."""
-    from supervisor.xmlrpc import getFaultDescription
-
-    from supvisors.client import supervisord
-    from supvisors.client.errors import CommandError
-
-    try:
-        server = supervisord.find_server(conf)
-    except CommandError as error:
-        raise CommandFailed(UNAVAILABLE, str(error)) from error
-
-    def send(spec: CommandSpec, params: Sequence[Any]) -> Any:
-        pairs = zip(spec.parameters, params, strict=True)
-        sent = [str(value) if each.name == "offset" else value for each, value in pairs]
+    def __init__(self, conf: str | None) -> None:
         try:
-            result = supervisord.call(
-                server, spec.name, *sent, timeout_s=_timeout_s(spec), warn=_warn
-            )
+            self._agent = supervisord.AgentClient(supervisord.find_server(conf), _warn)
+        except CommandError as error:
+            raise CommandFailed(UNAVAILABLE, str(error)) from error
+
+    def _call(self, name: str, *params: Any) -> Any:
+        try:
+            return self._agent.with_timeout(_timeout_s(SPECS[name]))._call(name, *params)
         except CommandError as error:
             cause = error.__cause__
             is_unsent = isinstance(
@@ -99,11 +99,6 @@ def over_xmlrpc(conf: str | None) -> Send:
             fault = UNAVAILABLE if is_unsent else "NO_ANSWER"
             fault = getFaultDescription(cause.faultCode) if isinstance(cause, Fault) else fault
             raise CommandFailed(fault, str(error)) from error
-        if spec.name == "get_process_facts":
-            return [each | {key: None for key in _NULLABLE if each[key] == ""} for each in result]
-        return result
-
-    return send
 
 
 def _warn(text: str) -> None:
