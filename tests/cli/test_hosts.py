@@ -100,9 +100,9 @@ def test_cluster_restart_asks_for_confirmation_on_a_terminal(
 def test_cluster_shutdown_requires_yes_without_a_terminal(tmp_path: Path) -> None:
     stub = Stub(get_all_addresses_info=ADDRESSES)
     with serving(stub, tmp_path) as conf:
-        check_one_line(run("site", "shutdown", "-c", conf), 2, "pass --yes")
+        check_one_line(run("cluster", "shutdown", "-c", conf), 2, "pass --yes")
         assert ("shutdown",) not in stub.asked
-        assert run("site", "shutdown", "--yes", "-c", conf).returncode == 0
+        assert run("cluster", "shutdown", "--yes", "-c", conf).returncode == 0
     assert ("shutdown",) in stub.asked
 
 

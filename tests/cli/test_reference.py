@@ -43,7 +43,6 @@ def test_help_groups_the_commands_by_task(capsys: pytest.CaptureFixture[str]) ->
         ("status", "status"),
         ("keys client add", "keys client add"),
         ("logs", "tail"),
-        ("site update", "cluster update"),
     ],
 )
 def test_short_help_works_for_subcommands_and_aliases(
@@ -63,7 +62,6 @@ def test_version_is_also_a_command(capsys: pytest.CaptureFixture[str]) -> None:
     [
         "-c CONF cluster shutdown --yes",
         "cluster -c CONF shutdown --yes",
-        "-c CONF site shutdown --yes",
         "-c missing.conf cluster shutdown --yes -c CONF",
     ],
 )

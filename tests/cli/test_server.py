@@ -220,7 +220,7 @@ def test_a_name_with_invalid_characters_is_rejected_before_connecting(name: str)
         ["start", "web"],
         ["stop", "web:db", "--no-wait"],
         ["rules", "show"],
-        ["site", "shutdown", "--yes"],
+        ["cluster", "shutdown", "--yes"],
     ],
 )
 def test_every_command_reports_a_missing_supervisord_in_one_line(

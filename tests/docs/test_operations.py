@@ -181,7 +181,7 @@ def upgrade(hosts: Cluster, name: str) -> None:
         return output
 
     def restart() -> str:
-        *_, wanted, _ = run_supvisors(other, "site", "versions", name).split()
+        *_, wanted, _ = run_supvisors(other, "cluster", "versions", name).split()
         return wanted
 
     run_supvisors(other, "drain", name)

@@ -25,8 +25,8 @@ from tests.live.managed import (
 
 pytestmark = pytest.mark.slow
 
-RESTART: Final = Call("restart", (), "site restart --yes")
-SHUTDOWN: Final = Call("shutdown", (), "site shutdown --yes")
+RESTART: Final = Call("restart", (), "cluster restart --yes")
+SHUTDOWN: Final = Call("shutdown", (), "cluster shutdown --yes")
 #: The reverse of the start, and `watch` last.
 STOPS: Final = (
     ("shop:mailer", "shop:web_0", "shop:web_1", "shop:web_2"),

@@ -132,8 +132,8 @@ ASKS: Final = [
     Call("restart_process", ("CONFIG", IDLE, "", True), f"restart {IDLE}"),
     Call("rolling_restart", (IDLE, 1, True), f"restart {IDLE} --rolling 1"),
     Call("drain", ("gamma", True), "drain gamma"),
-    Call("restart", (), "site restart --yes"),
-    Call("shutdown", (), "site shutdown --yes"),
+    Call("restart", (), "cluster restart --yes"),
+    Call("shutdown", (), "cluster shutdown --yes"),
 ]
 
 

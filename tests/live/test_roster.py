@@ -206,11 +206,11 @@ def grow(admin: Administrator) -> bytes:
     plain = admin.bare("delta", BASE.replace(RPC, "")).conf.read_bytes()
     assert b"make_supvisors_rpcinterface" not in plain
     line = admin.invite("beta")
-    done = run("site", "join", line.strip(), "-c", admin.conf("delta"))
+    done = run("cluster", "join", line.strip(), "-c", admin.conf("delta"))
     assert done.returncode == 0, done.stderr
     assert admin.findings("delta") == []
     admin.bare("epsilon")
-    done = run("site", "join", "-", "-c", admin.conf("epsilon"), stdin=line)
+    done = run("cluster", "join", "-", "-c", admin.conf("epsilon"), stdin=line)
     check_one_line(done, 1, "was already used by delta", "cluster invite")
     admin.join("epsilon", at="alpha")
 

@@ -114,7 +114,11 @@ GROUPS: Final = {
 }
 COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.items()}
 #: Other names that are accepted for a command. They have no line of their own in the help.
-ALIASES: Final = {"site": "cluster", "logs": "tail"}
+ALIASES: Final = {"logs": "tail"}
+#: The commands and subcommands that no longer exist, and the replacement of each.
+REMOVED: Final = {
+    "site": "cluster",
+}
 #: Commands whose function takes one name, and is wrapped to accept several names.
 _MULTI_NAME_COMMANDS: Final = frozenset(
     "start stop restart why facts enable disable drain undrain fence unfence absent".split()
