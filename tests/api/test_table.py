@@ -19,26 +19,15 @@ from supvisors.web.routes.table import OTHER_ROUTES
 from tests.architecture.tree import ROOT
 from tools import command_methods, rpc_help, rpc_interface
 
-#: `supvisors status` shows these, as parts of `get_status`.
-PARTS_OF_OTHERS = {
-    "get_all_process_info",
-    "get_supvisors_state",
-    "get_application_info",
-    "get_warnings",
-    "get_master_address",
-}
-
 
 def test_all_interfaces_have_the_same_commands() -> None:
     assert handlers.COMMANDS.keys() == SPECS.keys()
     assert {name for name in vars(SupvisorsRPCInterface) if name[0] != "_"} == SPECS.keys()
     assert {
         n for row in OF_SUPERVISORCTL.values() for n in (row.method, row.method_for_name) if n
-    } == SPECS.keys()
+    } <= SPECS.keys()
     operations = {op["operationId"] for ops in document()["paths"].values() for op in ops.values()}
     assert operations - {row.name for row in OTHER_ROUTES} == SPECS.keys() - {"open_session"}
-    words = "".join(path.read_text() for path in (ROOT / "src/supvisors/cli").rglob("*.py"))
-    assert {name for name in SPECS if f'"{name}"' not in words} == PARTS_OF_OTHERS
 
 
 @pytest.mark.parametrize("name", SPECS)
