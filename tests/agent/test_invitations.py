@@ -79,7 +79,7 @@ class Director:
             lambda: time.time() + self.later_s,
         )
 
-    def _order(self, call: Invocation, order: Deferred) -> None:
+    def _order(self, call: Invocation, order: Deferred[bool]) -> None:
         asked = order.make_input(call.request)
         assert isinstance(asked, MasterRequest)
         assert asked.wanted.entry is not None

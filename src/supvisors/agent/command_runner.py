@@ -91,7 +91,7 @@ class CommandRunner:
         self._context = context
         self._handle_input = handle_input
         self._call_http_server = call_http_server
-        self._waiting: dict[RequestId, tuple[handlers.Deferred, Invocation]] = {}
+        self._waiting: dict[RequestId, tuple[handlers.Deferred[object], Invocation]] = {}
         self._worker = ForkedWorker()
         self._computations: set[asyncio.Task[None]] = set()
 
@@ -145,7 +145,7 @@ class CommandRunner:
 
         asyncio.get_running_loop().call_later(MASTER_POLL_S, attempt)
 
-    def defer(self, call: Invocation, command: handlers.Deferred) -> None:
+    def defer(self, call: Invocation, command: handlers.Deferred[object]) -> None:
         """Pass a long-running command to the core, and keep the call open until it completes."""
         self._waiting[call.request] = command, call
         core_input = command.make_input(call.request)
@@ -198,7 +198,7 @@ class CommandRunner:
             text = f"the command was applied, but not saved on {self._context().view.local}"
             reply(fault=NOT_SAVED, text=f"{text}. {causes} The agent keeps retrying.")
 
-    async def _compute(self, command: handlers.Computation, reply: Reply, by: str) -> None:
+    async def _compute(self, command: handlers.Computation[object], reply: Reply, by: str) -> None:
         try:
             reply(result=await self._worker.compute(command.work, by))
         except handlers.CommandRejectedError as error:

@@ -86,7 +86,7 @@ class InvitationService:
         *,
         settings: Callable[[], Settings],
         roster: Callable[[], Sequence[RosterEntry]],
-        submit: Callable[[Invocation, Deferred], None],
+        submit: Callable[[Invocation, Deferred[bool]], None],
         make_entry: Callable[[str, str, int, str], RosterEntry],
         keys: Callable[[], Keys | None],
         clock_s: Callable[[], float],

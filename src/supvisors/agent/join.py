@@ -40,7 +40,7 @@ class JoinService:
         self,
         settings: Callable[[], Settings],
         roster: Callable[[], Sequence[RosterEntry]],
-        submit: Callable[[Invocation, Deferred], None],
+        submit: Callable[[Invocation, Deferred[bool]], None],
         has_keys: bool,
         log: Log,
         clock_s: Callable[[], float] = time.time,

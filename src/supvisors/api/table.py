@@ -16,6 +16,7 @@ API_VERSION: Final = "1.6"
 PREFIX: Final = "/api/v1"
 #: Maximum number of bytes that one call reads from a log.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
+XMLRPC_TYPES: Final = {str: "string", bool: "boolean", int: "int"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +26,19 @@ class Parameter:
     Attributes:
         kind: `str`, `int` or `bool`.
         default: None when the caller has to give a value.
+        is_text_or_number: XML-RPC accepts both a string and an integer.
     """
 
     name: str
     kind: type
     help: str
     default: str | int | bool | None = None
+    is_text_or_number: bool = False
+
+    @property
+    def kinds(self) -> tuple[type, ...]:
+        """The types that the handler receives."""
+        return (str, int) if self.is_text_or_number else (self.kind,)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +89,11 @@ _EITHER = Parameter("name", str, "An application name, a process as `group:name`
 _PROCESS = Parameter("namespec", str, "A process, as `group:name`.")
 _PROCESSES = Parameter("namespec", str, "A process as `group:name`, or a whole group as `group:*`.")
 _STRATEGY = Parameter(
-    "strategy", str, "The name of a strategy; leave it empty to use the configured strategy.", ""
+    "strategy",
+    str,
+    "The name of a strategy; leave it empty to use the configured strategy.",
+    "",
+    is_text_or_number=True,
 )
 _ARGS = Parameter("args", str, "Extra command-line arguments, quoted as in a shell.", "")
 _WAIT = Parameter(
@@ -101,7 +113,11 @@ _ACTION = Parameter("action", str, "`start`, `stop`, `restart`, `move` or `keep`
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
 _OFFSET = Parameter(
-    "offset", int, "The byte offset to start at; negative counts from the end.", -1600
+    "offset",
+    int,
+    "The byte offset to start at; negative counts from the end.",
+    -1600,
+    is_text_or_number=True,
 )
 _FILE = Parameter(
     "file",
@@ -137,7 +153,9 @@ _RULES_FILE = Parameter("file", str, "The name of that file, for error messages.
 _DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=False)
 _FORCE = Parameter("force", bool, "Accept a backup of another cluster.", default=False)
 _PATTERN = Parameter("pattern", str, "A regular expression to search for in each `group:name`.")
-_LEVEL = Parameter("level", str, "`critical`, `error`, `warn`, `info` or `debug`.")
+_LEVEL = Parameter(
+    "level", str, "`critical`, `error`, `warn`, `info` or `debug`.", is_text_or_number=True
+)
 _AGENT = Parameter("address", str, "The name of a host; leave it empty for the called host.", "")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter(

@@ -36,4 +36,4 @@ def test_read_output_stays_with_a_replica_when_an_earlier_host_starts_another() 
 )
 def test_undecodable_response_from_a_peer_rejects_the_command(said: str) -> None:
     with pytest.raises(CommandRejectedError, match="the response from beta cannot be decoded"):
-        remote.host_statistics(context_for(VIEW), "beta").make_result(said)
+        remote.get_host_statistics(context_for(VIEW), "beta").make_result(said)

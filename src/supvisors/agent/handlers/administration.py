@@ -35,7 +35,7 @@ _LOG_LEVELS: Final = {
 # --- programs ------------------------------------------------------------------------------
 
 
-def enable(context: CommandContext, named: str) -> Deferred:
+def enable(context: CommandContext, named: str) -> Deferred[bool]:
     """Allow disabled processes to be started again."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     held = tuple(
@@ -49,7 +49,7 @@ def enable(context: CommandContext, named: str) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, Request("enable", held)))
 
 
-def disable(context: CommandContext, named: str) -> Deferred:
+def disable(context: CommandContext, named: str) -> Deferred[bool]:
     """Prevent processes from starting until they are enabled. Running ones keep running."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     control.check_not_http_server(names)
@@ -67,7 +67,7 @@ def disable(context: CommandContext, named: str) -> Deferred:
 # --- addresses -----------------------------------------------------------------------------
 
 
-def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
+def drain(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
     """Move the managed programs of a host to other hosts, and start no more programs on it."""
     view = context.view
     lookup.check_address(view.addresses, name)
@@ -81,7 +81,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, Request("drain", (name,)), wait))
 
 
-def undrain(context: CommandContext, name: str) -> Deferred:
+def undrain(context: CommandContext, name: str) -> Deferred[bool]:
     """Allow programs to be started on a drained host again."""
     lookup.check_address(context.addresses, name)
     if lookup.desired_state(context.view, "address", name) != "drained":
@@ -89,7 +89,7 @@ def undrain(context: CommandContext, name: str) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, Request("undrain", (name,))))
 
 
-def fence(context: CommandContext, name: str) -> Immediate:
+def fence(context: CommandContext, name: str) -> Immediate[bool]:
     """Exclude a host from the cluster, so that the other hosts ignore its messages."""
     view = context.view
     _check_other("fence", view, name)
@@ -100,7 +100,7 @@ def fence(context: CommandContext, name: str) -> Immediate:
     return Immediate(SetFence(name, fenced=True), _done)
 
 
-def unfence(context: CommandContext, name: str) -> Immediate:
+def unfence(context: CommandContext, name: str) -> Immediate[bool]:
     """Allow a fenced host to return to the cluster."""
     view = context.view
     state = _check_other("unfence", view, name)
@@ -109,7 +109,7 @@ def unfence(context: CommandContext, name: str) -> Immediate:
     return Immediate(SetFence(name, fenced=False), _done)
 
 
-def absent(context: CommandContext, name: str) -> Immediate:
+def absent(context: CommandContext, name: str) -> Immediate[bool]:
     """Mark a host as switched off, so that the cluster does not wait for it."""
     view = context.view
     lookup.check_address(view.addresses, name)
@@ -128,7 +128,7 @@ def absent(context: CommandContext, name: str) -> Immediate:
     return Immediate(SetAbsence(name), _done)
 
 
-def recover_quorum(context: CommandContext) -> Immediate:
+def recover_quorum(context: CommandContext) -> Immediate[bool]:
     """Restore the quorum after directors were switched off or lost, by no longer counting them.
 
     Only the directors that are reachable now keep their vote.
@@ -155,7 +155,7 @@ def recover_quorum(context: CommandContext) -> Immediate:
     )
 
 
-def change_log_level(context: CommandContext, level: str | int, address: str) -> Deferred:
+def change_log_level(context: CommandContext, level: str | int, address: str) -> Deferred[bool]:
     """Set the log level of a host's agent, or else of this agent, until that agent restarts."""
     known = _LOG_LEVELS.get(str(level).lower())
     if known is None:

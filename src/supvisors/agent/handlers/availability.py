@@ -9,7 +9,7 @@ from supvisors.agent.handlers.context import CommandContext, CommandRejectedErro
 from supvisors.journal.availability import PERIOD_MS, Durations
 
 
-def availability(context: CommandContext, name: str) -> object:
+def get_availability(context: CommandContext, name: str) -> object:
     """Return how long an application had each health status, in periods of 30 minutes.
 
     Raises:

@@ -16,7 +16,9 @@ def get_backup(context: CommandContext) -> str:
     return _files(context).make()
 
 
-def restore_backup(context: CommandContext, text: str, dry_run: bool, force: bool) -> object:
+def restore_backup(
+    context: CommandContext, text: str, dry_run: bool, force: bool
+) -> RestoreBody | Deferred[RestoreBody]:
     """Restore the cluster's state from the text of a backup file, and return the changes.
 
     If the restore must wait for hosts that have not reported yet, only the list of hosts is

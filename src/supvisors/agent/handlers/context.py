@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Protocol
+from typing import Generic, Protocol, TypeVar, overload
 
 from supvisors.core import ClusterView
 from supvisors.core.explain.dry_run import SnapshotSource
@@ -29,6 +29,9 @@ from supvisors.journal.availability import Durations
 
 #: The names of the cluster's processes, by application.
 ProcessNames = Mapping[str, Sequence[str]]
+#: The result type in a command's row of the table, or `bool` if the row has none.
+_Result_co = TypeVar("_Result_co", covariant=True)
+_MakeInput = Callable[[RequestId], DirectCommand | MasterRequest | RemoteQuery]
 
 
 class CommandRejectedError(Exception):
@@ -154,7 +157,7 @@ class CommandContext:
 
 
 @dataclass(frozen=True, slots=True)
-class Immediate:
+class Immediate(Generic[_Result_co]):
     """Returned by a command handler to pass one input to the core, and then reply at once.
 
     Attributes:
@@ -163,11 +166,10 @@ class Immediate:
     """
 
     input_: Input
-    result: Callable[[ClusterView], object]
+    result: Callable[[ClusterView], _Result_co]
 
 
-@dataclass(frozen=True, slots=True)
-class Deferred:
+class Deferred(Generic[_Result_co]):
     """Returned by a command handler whose reply must wait until the core has done the work.
 
     Attributes:
@@ -175,19 +177,28 @@ class Deferred:
         make_result: converts the core's result for the caller. It may raise `CommandRejectedError`.
     """
 
-    make_input: Callable[[RequestId], DirectCommand | MasterRequest | RemoteQuery]
-    make_result: Callable[[str], object] = lambda _result: True
+    @overload
+    def __init__(self: Deferred[bool], make_input: _MakeInput) -> None: ...
+    @overload
+    def __init__(
+        self, make_input: _MakeInput, make_result: Callable[[str], _Result_co]
+    ) -> None: ...
+    def __init__(
+        self, make_input: _MakeInput, make_result: Callable[[str], object] = lambda _result: True
+    ) -> None:
+        self.make_input = make_input
+        self.make_result = make_result
 
 
 @dataclass(frozen=True, slots=True)
-class ForHttpServer:
+class ForHttpServer(Generic[_Result_co]):
     """Returned by a command handler to have the HTTP server run the command with these params."""
 
     params: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Computation:
+class Computation(Generic[_Result_co]):
     """Returned by a command handler to run slow work in a child process, off the event loop.
 
     Attributes:
@@ -195,4 +206,4 @@ class Computation:
             `CommandRejectedError`.
     """
 
-    work: Callable[[], object]
+    work: Callable[[], _Result_co]

@@ -37,7 +37,7 @@ EXTRA_ARGS_MAX: Final = 8_000
 # --- processes -----------------------------------------------------------------------------
 
 
-def start_args(context: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred:
+def start_args(context: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred[bool]:
     """Start processes on this host, with extra arguments."""
     view = context.view
     targets = _startable(context, named)
@@ -55,14 +55,14 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
 
 def start_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
-) -> Deferred:
+) -> Deferred[bool]:
     """Start processes on the hosts that their rules and the strategy select."""
     return _start("start_process", context, strategy, _startable(context, named), extra_args, wait)
 
 
 def start_any_process(
     context: CommandContext, strategy: str | int, pattern: str, extra_args: str, wait: bool
-) -> Deferred:
+) -> Deferred[str]:
     """Start the first matching process that is down and can start, and return its namespec.
 
     The master chooses, so that two simultaneous calls start different processes.
@@ -89,7 +89,7 @@ def start_any_process(
 
 def restart_process(
     context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
-) -> Deferred:
+) -> Deferred[bool]:
     """Stop processes on all hosts, then start them where their rules and the strategy select."""
     targets = _restartable(context, named)
     return _start("restart_process", context, strategy, targets, extra_args, wait)
@@ -103,7 +103,7 @@ def _start(
     extra_args: str,
     wait: bool,
     address: str = "",
-) -> Deferred:
+) -> Deferred[bool]:
     chosen = _starting_strategy_name(strategy)
     keeps = _keeps_args(context, targets, extra_args) and address in ("", context.view.local)
     _check_args(context, targets, extra_args, is_here=keeps)
@@ -112,7 +112,7 @@ def _start(
     return _request(action, wait, names=targets, argument=extra_args, **fields)
 
 
-def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred:
+def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bool]:
     """Stop processes on every host where they run."""
     targets = _names(lookup.processes(context.view, named))
     _check_not_internal(targets)
@@ -122,7 +122,9 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred:
     return _request("stop_process", wait, names=targets)
 
 
-def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: bool) -> Deferred:
+def rolling_restart(
+    context: CommandContext, named: str, at_a_time: int, wait: bool
+) -> Deferred[bool]:
     """Restart running processes in batches of `at_a_time`, and abort if one fails."""
     targets = _restartable(context, named)
     if at_a_time < 1:
@@ -145,7 +147,7 @@ def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: b
 
 def start_on_host(
     context: CommandContext, named: str, address: str, extra_args: str, wait: bool
-) -> Deferred:
+) -> Deferred[bool]:
     """Start processes on one host."""
     targets = _startable(context, named)
     _check_on_host(context, targets, address)
@@ -154,7 +156,7 @@ def start_on_host(
 
 def restart_on_host(
     context: CommandContext, named: str, address: str, extra_args: str, wait: bool
-) -> Deferred:
+) -> Deferred[bool]:
     """Restart a process on the host `address`; for a group, its processes that run there."""
     targets = _startable(context, named)
     _check_on_host(context, targets, address)
@@ -166,7 +168,7 @@ def restart_on_host(
     return _start("restart_process", context, "", targets, extra_args, wait, address)
 
 
-def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
+def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
     """Stop processes on the host `address` only.
 
     A process that runs on several hosts need not be running there; it is then kept stopped.
@@ -193,7 +195,7 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
     raise CommandRejectedError("FAILED", text)
 
 
-def move_process(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
+def move_process(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
     """Move a single-instance process to the host `address`.
 
     For a group, move all of its single-instance processes that are running, or that wait for a host
@@ -207,7 +209,7 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
     return _request("move", wait, names=targets, address=address)
 
 
-def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
+def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
     """Keep processes that run on too many hosts on `address`, and stop them everywhere else."""
     names = _names(lookup.processes(context.view, named))
     lookup.check_address(context.addresses, address)
@@ -257,7 +259,7 @@ def _awaits_host(context: CommandContext, status: ProcessStatus) -> bool:
 
 def start_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
-) -> Deferred:
+) -> Deferred[bool]:
     """Start an application's processes in the start sequence that its rules define."""
     _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
@@ -267,7 +269,7 @@ def start_application(
 
 def restart_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
-) -> Deferred:
+) -> Deferred[bool]:
     """Stop an application's processes in their stop sequence, then start them in sequence."""
     _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
@@ -275,7 +277,7 @@ def restart_application(
     return _request("restart_application", wait, names=(name,), strategy=chosen)
 
 
-def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred:
+def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
     """Stop an application's processes on all hosts, in the stop sequence that its rules define."""
     _check_managed(context, name)
     is_planned = any(plan.application == name for plan in context.view.plans)
@@ -295,13 +297,13 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
     return _request("stop_application", wait, names=(name,))
 
 
-def restart_sequence(context: CommandContext, wait: bool) -> Deferred:
+def restart_sequence(context: CommandContext, wait: bool) -> Deferred[bool]:
     """Start every application that has a start sequence, in that sequence."""
     _check_start(context)
     return _request("restart_sequence", wait)
 
 
-def stop_all_applications(context: CommandContext, wait: bool) -> Deferred:
+def stop_all_applications(context: CommandContext, wait: bool) -> Deferred[bool]:
     """Stop every managed application, in the applications' stop sequence."""
     if context.view.master is None:  # without a master, stop all at once and ignore stop_sequence
         managed = [
@@ -315,7 +317,7 @@ def stop_all_applications(context: CommandContext, wait: bool) -> Deferred:
 # --- conflicts and the whole system --------------------------------------------------------
 
 
-def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
+def conciliate(context: CommandContext, strategy: str | int) -> Deferred[bool]:
     """Resolve all conflicts (processes that run on too many hosts) with the given strategy."""
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
     chosen = chosen or context.strategies.conciliation
@@ -327,13 +329,13 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
     return _request("conciliate", wait=False, strategy=chosen.name)
 
 
-def restart(context: CommandContext) -> Deferred:
+def restart(context: CommandContext) -> Deferred[bool]:
     """Stop all applications in their stop sequence, then restart every supervisord."""
     lookup.check_master(context.view)
     return _request("restart", wait=False)
 
 
-def shutdown(context: CommandContext) -> Deferred:
+def shutdown(context: CommandContext) -> Deferred[bool]:
     """Stop all applications in their stop sequence, then shut down every supervisord."""
     lookup.check_master(context.view)
     return _request("shutdown", wait=False)
@@ -342,7 +344,7 @@ def shutdown(context: CommandContext) -> Deferred:
 # --- helpers ---------------------------------------------------------------------------
 
 
-def _request(action: RequestAction, wait: bool, **fields: Any) -> Deferred:
+def _request(action: RequestAction, wait: bool, **fields: Any) -> Deferred[bool]:
     return Deferred(lambda request: MasterRequest(request, Request(action, **fields), wait))
 
 

@@ -107,7 +107,7 @@ def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> dict[str, 
     }
 
 
-def process_facts(context: CommandContext, named: str) -> object:
+def get_process_facts(context: CommandContext, named: str) -> object:
     """Return the state, PID, last exit and restart count of the matching processes on each host."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
     offsets_ms = clock_offsets_ms(context)

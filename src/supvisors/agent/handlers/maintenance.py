@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import Any, Final
+from typing import Final, TypeVar
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
@@ -17,18 +17,16 @@ from supvisors.core.protocol.inputs import RemoteQuery
 from supvisors.core.protocol.messages import MaintenanceAction
 
 _DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
+_Body = TypeVar("_Body")
 
 
-def reread(context: CommandContext, name: str) -> Deferred:
+def reread_configuration(context: CommandContext, name: str) -> Deferred[RereadBody]:
     """Make a supervisord read its configuration again, and return what an update would change."""
     return _query(context, name, "reread", RereadBody)
 
 
-def update(context: CommandContext, name: str, digest: str) -> Deferred:
-    """Start to apply the configuration changes that `reread` has reported for a host.
-
-    `digest` is the value that `reread` returned to identify these changes.
-    """
+def update_groups(context: CommandContext, name: str, digest: str) -> Deferred[UpdateBody]:
+    """Start to apply the changes that `reread_configuration` reported as `digest`."""
     if not _DIGEST.fullmatch(digest):
         text = (
             f"'{digest[:80]}' is not a valid digest. Hint: pass the digest that "
@@ -38,24 +36,28 @@ def update(context: CommandContext, name: str, digest: str) -> Deferred:
     return _query(context, name, "update", UpdateBody, digest)
 
 
-def progress(context: CommandContext, name: str) -> Deferred:
+def get_update(context: CommandContext, name: str) -> Deferred[UpdateBody]:
     """Return the progress of the latest configuration update on the host `name`."""
     return _query(context, name, "progress", UpdateBody)
 
 
-def versions(context: CommandContext, name: str) -> Deferred:
+def get_versions(context: CommandContext, name: str) -> Deferred[VersionsBody]:
     """Return the installed and the running versions on a host."""
     return _query(context, name, "versions", VersionsBody)
 
 
-def check(context: CommandContext, name: str) -> Deferred:
+def check_configuration(context: CommandContext, name: str) -> Deferred[CheckBody]:
     """Run the checks of `supvisors check` on a host, and return their results."""
     return _query(context, name, "check", CheckBody)
 
 
 def _query(
-    context: CommandContext, address: str, action: MaintenanceAction, shape: Any, argument: str = ""
-) -> Deferred:
+    context: CommandContext,
+    address: str,
+    action: MaintenanceAction,
+    shape: type[_Body],
+    argument: str = "",
+) -> Deferred[_Body]:
     lookup.check_address(context.addresses, address)
     return Deferred(
         lambda request: RemoteQuery(request, action, address, "", argument),

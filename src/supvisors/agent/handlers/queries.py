@@ -36,22 +36,22 @@ from supvisors.wire import body_as_dict
 _HIDDEN_INTENTS: Final[frozenset[IntentState]] = frozenset({"auto", "started"})
 
 
-def api_version(_context: CommandContext) -> str:
+def get_api_version(_context: CommandContext) -> str:
     """Return the version of the `supvisors` XML-RPC namespace."""
     return API_VERSION
 
 
-def supvisors_state(context: CommandContext) -> object:
+def get_supvisors_state(context: CommandContext) -> object:
     """Return the state of the cluster, as in the event topic `supvisors`."""
     return body_as_dict(context.view.supvisors)
 
 
-def master_address(context: CommandContext) -> str:
+def get_master_address(context: CommandContext) -> str:
     """Return the name of the master, or '' if there is none."""
     return context.view.master or ""
 
 
-def strategies(context: CommandContext) -> object:
+def get_strategies(context: CommandContext) -> object:
     """Return the configured strategies by option name, and the lists of all strategies."""
     # Clients expect the name of a strategy, and without one a conflict waits for an operator.
     conciliation = context.strategies.conciliation or ConciliationStrategy.USER
@@ -65,7 +65,7 @@ def strategies(context: CommandContext) -> object:
     }
 
 
-def address_info(context: CommandContext, name: str) -> object:
+def get_address_info(context: CommandContext, name: str) -> object:
     """Return the status of one host, as in the event topic `address`."""
     for status in context.view.addresses:
         if status.address_name == name:
@@ -73,32 +73,32 @@ def address_info(context: CommandContext, name: str) -> object:
     raise lookup.unknown("host", name, (each.address_name for each in context.view.addresses))
 
 
-def all_addresses_info(context: CommandContext) -> object:
+def get_all_addresses_info(context: CommandContext) -> object:
     """Return the statuses of all hosts, in the order of the address list."""
     return [body_as_dict(status) for status in context.view.addresses]
 
 
-def application_info(context: CommandContext, name: str) -> object:
+def get_application_info(context: CommandContext, name: str) -> object:
     """Return the status of one application, as in the event topic `application`."""
     return body_as_dict(lookup.application(context.view, name))
 
 
-def all_applications_info(context: CommandContext) -> object:
+def get_all_applications_info(context: CommandContext) -> object:
     """Return the statuses of all applications, sorted by name."""
     return [body_as_dict(status) for status in context.view.applications]
 
 
-def process_info(context: CommandContext, named: str) -> object:
+def get_process_info(context: CommandContext, named: str) -> object:
     """Return the statuses of the matching processes, as in the event topic `process`."""
     return [body_as_dict(status) for status in lookup.processes(context.view, named)]
 
 
-def all_process_info(context: CommandContext) -> object:
+def get_all_process_info(context: CommandContext) -> object:
     """Return the statuses of all processes, sorted by name."""
     return [body_as_dict(status) for status in context.view.processes]
 
 
-def conflicts(context: CommandContext) -> object:
+def get_conflicts(context: CommandContext) -> object:
     """Return the statuses of the processes that run on more hosts than their rules allow."""
     return [
         body_as_dict(status)
@@ -107,7 +107,7 @@ def conflicts(context: CommandContext) -> object:
     ]
 
 
-def plans(context: CommandContext) -> object:
+def get_plans(context: CommandContext) -> object:
     """Return the plans in progress, sorted by ID.
 
     A plan is a set of starts and stops with the same cause, such as one command or failover.
@@ -115,12 +115,12 @@ def plans(context: CommandContext) -> object:
     return [_plan(plan) for plan in context.view.plans]
 
 
-def warnings(context: CommandContext) -> object:
+def get_warnings(context: CommandContext) -> object:
     """Return the current warnings as messages."""
     return list(context.view.warnings)
 
 
-def history(context: CommandContext, seconds: int) -> object:
+def get_history(context: CommandContext, seconds: int) -> object:
     """Return the history entries of the last `seconds`, oldest first.
 
     Each entry has `date_ms` in POSIX ms, and the strings `kind`, `who`, `what` and `why`. `failure`
@@ -133,16 +133,16 @@ def history(context: CommandContext, seconds: int) -> object:
     ]
 
 
-def status(context: CommandContext) -> object:
+def get_status(context: CommandContext) -> object:
     """Return a consistent snapshot of the whole cluster, including its warnings."""
     return {
-        "supvisors": supvisors_state(context),
-        "master": master_address(context),
+        "supvisors": get_supvisors_state(context),
+        "master": get_master_address(context),
         "addresses": [_with_last_heartbeat(context.view, each) for each in context.view.addresses],
-        "applications": all_applications_info(context),
-        "processes": all_process_info(context),
+        "applications": get_all_applications_info(context),
+        "processes": get_all_process_info(context),
         "health": [body_as_dict(status) for status in context.view.health],
-        "plans": plans(context),
+        "plans": get_plans(context),
         "intents": [
             intent_info(each) for each in context.view.intents if each.wanted not in _HIDDEN_INTENTS
         ],
@@ -199,7 +199,7 @@ def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterS
     )
 
 
-def summary_info(context: CommandContext) -> object:
+def get_board(context: CommandContext) -> object:
     """Return the master, ongoing work, conflicts and warnings, and this agent's event stream ID."""
     found = msgspec.to_builtins(cluster_summary(context.view, context.rules, context.stream))
     del found["agent"]

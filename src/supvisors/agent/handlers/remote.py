@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import Any, Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -23,11 +23,12 @@ CHUNK_BYTES_MIN: Final = 4
 #: XML-RPC has no integers beyond 32 bits, so an offset may come as a text.
 _OFFSET: Final = re.compile(r"-?[0-9]{1,18}")
 _FILE: Final = re.compile(r"(?:([0-9]{1,20})@(.+))?")
+_Body = TypeVar("_Body")
 
 
 def tail_process(
     context: CommandContext, named: str, address: str, channel: str, length: int
-) -> Deferred:
+) -> Deferred[str]:
     """Return the last `length` bytes of a process's output.
 
     If `address` is empty, use the first host on which the process runs, or else its last host.
@@ -46,7 +47,7 @@ def read_output(
     offset: str | int,
     length: int,
     file: str,
-) -> Deferred:
+) -> Deferred[OutputBody]:
     """Return a process's output from `offset` on, with the offset and file for the next call.
 
     If `address` is empty, stay with the host of `file` for as long as the process runs there.
@@ -81,17 +82,19 @@ def read_output(
     )
 
 
-def host_statistics(context: CommandContext, name: str) -> Deferred:
+def get_host_statistics(context: CommandContext, name: str) -> Deferred[HostStatistics]:
     """Return the CPU, memory, load, disk and network statistics of a host."""
     return _statistics(context, name, "host", HostStatistics)
 
 
-def process_statistics(context: CommandContext, name: str) -> Deferred:
+def get_process_statistics(context: CommandContext, name: str) -> Deferred[list[ProcessStatistics]]:
     """Return the CPU and memory use of each process that runs on a host."""
     return _statistics(context, name, "processes", list[ProcessStatistics])
 
 
-def _statistics(context: CommandContext, address: str, subject: str, shape: Any) -> Deferred:
+def _statistics(
+    context: CommandContext, address: str, subject: str, shape: type[_Body]
+) -> Deferred[_Body]:
     lookup.check_address(context.addresses, address)
     return Deferred(
         lambda request: RemoteQuery(request, "statistics", address, "", subject),
@@ -99,7 +102,7 @@ def _statistics(context: CommandContext, address: str, subject: str, shape: Any)
     )
 
 
-def checked(address: str, shape: Any, result: str) -> Any:
+def checked(address: str, shape: type[_Body], result: str) -> _Body:
     """Decode a host's JSON response as type `shape`, or raise `CommandRejectedError`."""
     try:
         return msgspec.json.decode(result, type=shape)

@@ -22,37 +22,39 @@ NAMES_LENGTH_MAX: Final = 30_000
 _RUNNING: Final = AddressState.RUNNING
 
 
-def add_address(context: CommandContext, name: str, host: str, port: int, key: str) -> Deferred:
+def add_address(
+    context: CommandContext, name: str, host: str, port: int, key: str
+) -> Deferred[bool]:
     """Add a host to the cluster, or update the address, port and key of an existing one."""
     entry = _join_handler(context).entry(name, host, port, key)
     return _send_to_master(context, Request("add_address", (name,), entry=entry))
 
 
-def remove_address(context: CommandContext, name: str) -> Deferred:
+def remove_address(context: CommandContext, name: str) -> Deferred[bool]:
     """Remove a host from the cluster."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("remove_address", (name,)))
 
 
-def replace_address(context: CommandContext, name: str) -> Deferred:
+def replace_address(context: CommandContext, name: str) -> Deferred[bool]:
     """Allow another machine to take over the name of a dead host."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("replace_address", (name,)))
 
 
-def promote(context: CommandContext, name: str) -> Deferred:
+def promote(context: CommandContext, name: str) -> Deferred[bool]:
     """Promote a member host to director, so that it can become the master."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("promote", (name,)))
 
 
-def demote(context: CommandContext, name: str) -> Deferred:
+def demote(context: CommandContext, name: str) -> Deferred[bool]:
     """Demote a director (a master candidate) to a member, which cannot become the master."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("demote", (name,)))
 
 
-def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> Deferred:
+def remove_addresses(context: CommandContext, names: str, only_dead: bool) -> Deferred[bool]:
     """Remove several hosts, or none if one of them cannot be removed."""
     hosts = _split(context, names)
     if not hosts or len(names) > NAMES_LENGTH_MAX:
@@ -96,7 +98,7 @@ def invite(context: CommandContext, minutes: int, name: str) -> str:
     return _join_handler(context).invite(minutes, name)
 
 
-def _send_to_master(context: CommandContext, command: Request) -> Deferred:
+def _send_to_master(context: CommandContext, command: Request) -> Deferred[bool]:
     lookup.check_master(context.view)
     return Deferred(lambda request: MasterRequest(request, command, wait=False))
 

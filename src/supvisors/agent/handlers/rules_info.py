@@ -17,7 +17,7 @@ from supvisors.rules.checks import attributes_of
 from supvisors.rules.table import size_text
 
 
-def application_rules(context: CommandContext, name: str) -> object:
+def get_application_rules(context: CommandContext, name: str) -> object:
     """Return the rule of an application, and whether the application is managed."""
     lookup.application(context.view, name)
     return {
@@ -27,7 +27,7 @@ def application_rules(context: CommandContext, name: str) -> object:
     }
 
 
-def process_rules(context: CommandContext, named: str) -> object:
+def get_process_rules(context: CommandContext, named: str) -> object:
     """Return the rules of processes, each with whether its application is managed."""
     return [_process_rule(context, status) for status in lookup.processes(context.view, named)]
 

@@ -25,7 +25,9 @@ FILE_NAME_LENGTH_MAX: Final = 500
 NAMES_MAX: Final = 10
 
 
-def apply_rules(context: CommandContext, text: str, file: str, dry_run: bool) -> object:
+def apply_rules(
+    context: CommandContext, text: str, file: str, dry_run: bool
+) -> RulesBody | Deferred[RulesBody]:
     """Validate the text of a rules file, and store it as the rules of all hosts."""
     name = file[-FILE_NAME_LENGTH_MAX:] or "rules.xml"
     checked = _checker(context).check(
@@ -45,7 +47,7 @@ def apply_rules(context: CommandContext, text: str, file: str, dry_run: bool) ->
     )
 
 
-def reload_rules(context: CommandContext) -> object:
+def reload_rules(context: CommandContext) -> str | Deferred[str]:
     """Store this host's rules file as the rules of all hosts; return one line for each host."""
     lookup.check_master(context.view)
     checked = _checker(context).check_local_file(_processes(context))

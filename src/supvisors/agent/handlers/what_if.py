@@ -17,55 +17,64 @@ from supvisors.agent.handlers.context import (
     Computation,
     Deferred,
 )
+from supvisors.api.results import DryRunBody
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.domain.model import AddressState
 
 
-def plan_start(context: CommandContext, name: str, strategy: str | int) -> Computation:
+def plan_start(context: CommandContext, name: str, strategy: str | int) -> Computation[DryRunBody]:
     """Predict the effect of starting an application or processes."""
     if ":" in name:
         return _dry_run(context, partial(control.start_process, context, strategy, name, ""))
     return _dry_run(context, partial(control.start_application, context, strategy, name))
 
 
-def plan_stop(context: CommandContext, name: str) -> Computation:
+def plan_stop(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of stopping an application or processes."""
     command = control.stop_process if ":" in name else control.stop_application
     return _dry_run(context, partial(command, context, name))
 
 
-def plan_start_all(context: CommandContext) -> Computation:
+def plan_start_all(context: CommandContext) -> Computation[DryRunBody]:
     """Predict the effect of starting all applications that have a start sequence."""
     return _dry_run(context, partial(control.restart_sequence, context))
 
 
-def plan_stop_all(context: CommandContext) -> Computation:
+def plan_stop_all(context: CommandContext) -> Computation[DryRunBody]:
     """Predict the effect of stopping all managed applications."""
     return _dry_run(context, partial(control.stop_all_applications, context))
 
 
-def plan_start_any(context: CommandContext, pattern: str, strategy: str | int) -> Computation:
+def plan_start_any(
+    context: CommandContext, pattern: str, strategy: str | int
+) -> Computation[DryRunBody]:
     """Predict which of the matching processes would start, and where."""
     return _dry_run(context, partial(control.start_any_process, context, strategy, pattern, ""))
 
 
-def plan_restart(context: CommandContext, name: str, strategy: str | int) -> Computation:
+def plan_restart(
+    context: CommandContext, name: str, strategy: str | int
+) -> Computation[DryRunBody]:
     """Predict the effect of restarting an application or processes."""
     if ":" in name:
         return _dry_run(context, partial(control.restart_process, context, strategy, name, ""))
     return _dry_run(context, partial(control.restart_application, context, strategy, name))
 
 
-def plan_rolling_restart(context: CommandContext, named: str, at_a_time: int) -> Computation:
+def plan_rolling_restart(
+    context: CommandContext, named: str, at_a_time: int
+) -> Computation[DryRunBody]:
     """Predict the effect of a rolling restart."""
     return _dry_run(context, partial(control.rolling_restart, context, named, at_a_time))
 
 
-def plan_on_host(context: CommandContext, named: str, action: str, address: str) -> Computation:
+def plan_on_host(
+    context: CommandContext, named: str, action: str, address: str
+) -> Computation[DryRunBody]:
     """Predict the effect of an action, such as a start or move, on a process on one host."""
-    actions: dict[str, Callable[..., Deferred]] = {
+    actions: dict[str, Callable[..., Deferred[object]]] = {
         "start": partial(control.start_on_host, extra_args=""),
         "stop": control.stop_on_host,
         "restart": partial(control.restart_on_host, extra_args=""),
@@ -78,17 +87,17 @@ def plan_on_host(context: CommandContext, named: str, action: str, address: str)
     return _dry_run(context, partial(actions[action], context, named, address))
 
 
-def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation:
+def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation[DryRunBody]:
     """Predict the effect of resolving all conflicts (processes that run on too many hosts)."""
     return Computation(partial(_simulate, context, control.conciliate(context, strategy)))
 
 
-def plan_drain(context: CommandContext, name: str) -> Computation:
+def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of draining a host, which moves its programs to other hosts."""
     return _dry_run(context, partial(administration.drain, context, name))
 
 
-def plan_loss(context: CommandContext, name: str) -> Computation:
+def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of a power failure on a host."""
     view = context.view
     lookup.check_address(view.addresses, name)
@@ -107,7 +116,7 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
     return Computation(lambda: _body(context, try_loss(view, context.snapshot, name), *notes))
 
 
-def dump(context: CommandContext) -> Computation:
+def get_dump(context: CommandContext) -> Computation[str]:
     """Return a text dump of the cluster state from which the master decides starts and stops."""
 
     def work() -> str:
@@ -117,11 +126,13 @@ def dump(context: CommandContext) -> Computation:
     return Computation(work)
 
 
-def _dry_run(context: CommandContext, command: Callable[..., Deferred]) -> Computation:
+def _dry_run(
+    context: CommandContext, command: Callable[..., Deferred[object]]
+) -> Computation[DryRunBody]:
     return Computation(lambda: _simulate(context, command(wait=False)))
 
 
-def _simulate(context: CommandContext, command: Deferred) -> object:
+def _simulate(context: CommandContext, command: Deferred[object]) -> DryRunBody:
     request = command.make_input(0)
     assert isinstance(request, MasterRequest), "only requests to the master have dry runs"
     wanted = replace(request.wanted, console=context.console)
@@ -131,7 +142,7 @@ def _simulate(context: CommandContext, command: Deferred) -> object:
         raise CommandRejectedError(rejected.fault, str(rejected)) from None
 
 
-def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> object:
+def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> DryRunBody:
     view = context.view
     caveats = [
         f"this prediction includes a start or stop that is in progress: {plan.why}"
