@@ -10,7 +10,7 @@ import pytest
 from supvisors.agent.handlers.rules_update import apply_rules
 from supvisors.agent.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES
-from supvisors.core.view import Intent, replica_name
+from supvisors.core.view import Intent
 from supvisors.domain.model import ExtraArgs
 from supvisors.rules import parse_rules
 from tests.agent.handlers.contexts import VIEW, context_for
@@ -53,7 +53,7 @@ def test_stored_rules_allow_remote_arguments_only_if_the_file_does_or_directors_
 
 def test_the_preview_warns_that_a_program_with_stopped_replicas_starts_as_one_instance() -> None:
     each = "<instances>each</instances>"
-    stop = Intent("process", replica_name("web:web_2", "alpha"), "stopped", 1, "alpha")
+    stop = Intent("process", "web:web_2", "stopped", 1, "alpha", address="alpha")
     context = context_for(
         VIEW, parse_rules(rules_text(each), "local.xml", None)[0], intents=(stop,)
     )

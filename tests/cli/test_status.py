@@ -93,10 +93,10 @@ STATUS: dict[str, Any] = {
         }
     ],
     "intents": [
-        {"kind": "address", "name": "alpha", "wanted": "drained"},
-        {"kind": "address", "name": "beta", "wanted": "drained"},
-        {"kind": "process", "name": "station:camera", "wanted": "disabled"},
-        {"kind": "process", "name": "station:radio", "wanted": "stopped"},
+        {"kind": "address", "name": "alpha", "address": "", "wanted": "drained"},
+        {"kind": "address", "name": "beta", "address": "", "wanted": "drained"},
+        {"kind": "process", "name": "station:camera", "address": "", "wanted": "disabled"},
+        {"kind": "process", "name": "station:radio", "address": "", "wanted": "stopped"},
     ],
     "warnings": ["gamma was never heard: look at its network", "no quorum"],
     "cluster_health": "Down",
@@ -191,7 +191,7 @@ def test_programs_of_supvisors_itself_are_hidden_while_all_their_copies_run(
 def test_a_copy_that_an_operator_stopped_is_marked() -> None:
     held = ("alpha", "stopped"), ("beta", "auto"), ("gamma", "stopped")
     intents = [
-        {"kind": "process", "name": f"station:camera at {name}", "wanted": wanted}
+        {"kind": "process", "name": "station:camera", "address": name, "wanted": wanted}
         for name, wanted in held
     ]
     assert shown(changed(intents=intents))[12].endswith("  stopped by an operator on alpha, gamma")

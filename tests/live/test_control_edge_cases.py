@@ -176,4 +176,6 @@ def a_stop_at_a_fenced_host_concerns_that_host(hosts: Cluster) -> None:
     rpc.unfence("gamma")
     runs(hosts, "e:e", ["alpha", "beta"])
     wait_for(lambda: hosts.status("alpha")["intents"], hosts.logs)
-    assert [intent["name"] for intent in hosts.status("alpha")["intents"]] == ["e:e at gamma"]
+    assert [(i["name"], i["address"]) for i in hosts.status("alpha")["intents"]] == [
+        ("e:e", "gamma")
+    ]

@@ -15,7 +15,7 @@ from supvisors.core import ClusterView
 from supvisors.core.protocol.messages import Vote
 from supvisors.core.reconciler.model import Reason, Slot, State
 from supvisors.core.reconciler.observe import is_stopped_by_operator
-from supvisors.core.view import HELD, ProcessExplanation, replica_name
+from supvisors.core.view import HELD, ProcessExplanation
 from supvisors.domain.model import (
     FAILED_HEALTH,
     PRESENT_STATES,
@@ -73,15 +73,15 @@ def unexplained(hosts: Mapping[str, Host], workload: Workload, history: History)
     master = next((agent for agent in agents if agent.view.master == agent.host.address), None)
     if master is None or not master.view.has_quorum:
         return []
-    held = [intent.name for intent in master.view.intents if intent.wanted in HELD]
+    held = [
+        (intent.name, intent.address) for intent in master.view.intents if intent.wanted in HELD
+    ]
     found = []
     for name, rule in workload.process_rules.items():
         why = master.core.why(name)
-        if why is None or why.status.addresses or name in held:
+        if why is None or why.status.addresses or (name, "") in held:
             continue
-        copies = [
-            replica_name(name, each.replica) for each in why.slots if each.state is not State.ABSENT
-        ]
+        copies = [(name, each.replica) for each in why.slots if each.state is not State.ABSENT]
         if copies and set(copies) <= set(held):
             continue
         is_automatic = why.application_rule.start_sequence > 0 and rule.start_sequence > 0
@@ -142,7 +142,7 @@ def _of_plugins(agents: Mapping[str, Agent], director: Agent) -> list[str]:
     """
     _, applications = director.core.snapshot()
     slots = {slot.key[1:]: slot for each in applications if each.is_managed for slot in each.slots}
-    intents = {intent.name: intent.wanted for intent in director.view.intents}
+    intents = {intent.name: intent.wanted for intent in director.view.intents if not intent.address}
     found = []
     for host, agent in agents.items():
         held = {each.namespec: each for each in agent.host.plugin_files.instructions.programs}

@@ -76,10 +76,14 @@ class PlanBody(TypedDict):
 
 
 class IntentBody(TypedDict):
-    """A state that an operator has requested for a process or a host."""
+    """A state that an operator has requested for a process or a host.
+
+    `address` is empty unless the request applies only to the copy of a process on that host.
+    """
 
     kind: str
     name: str
+    address: str
     wanted: str
     by: str
     why: str

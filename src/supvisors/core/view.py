@@ -28,7 +28,7 @@ HELD: Final[frozenset[IntentState]] = frozenset({"stopped", "disabled"})
 
 
 def replica_name(namespec: str, address: str) -> str:
-    """Return the name under which the command for one replica of a program is listed."""
+    """Return the name of one replica of a program, for messages."""
     return f"{namespec} at {address}"
 
 
@@ -37,9 +37,10 @@ class Intent:
     """An operator's command, such as a stop or drain, that still applies to a program or host.
 
     Attributes:
-        name: a namespec, the result of `replica_name`, or a host.
+        name: a namespec or a host.
         stamp: the command's hybrid timestamp, in POSIX ns.
         by: the host that received the command.
+        address: the host of the one replica to which the command applies, or ''.
     """
 
     kind: Literal["process", "address"]
@@ -48,6 +49,7 @@ class Intent:
     stamp: int
     by: str
     why: str = ""
+    address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

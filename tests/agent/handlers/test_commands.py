@@ -163,6 +163,7 @@ def test_status_lists_plans_and_only_restrictive_intents() -> None:
         {
             "kind": "address",
             "name": "beta",
+            "address": "",
             "wanted": "drained",
             "by": "alpha",
             "why": "repair",
@@ -171,6 +172,7 @@ def test_status_lists_plans_and_only_restrictive_intents() -> None:
         {
             "kind": "process",
             "name": "web:web_2",
+            "address": "",
             "wanted": "disabled",
             "by": "beta",
             "why": "",

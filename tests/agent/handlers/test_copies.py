@@ -65,14 +65,16 @@ def test_start_time_of_a_copy_is_corrected_for_startsecs_and_clock_skew(
         (AUTOMATIC, ("process", "web:db", "stopped"), 0),
         (EACH, None, 2),
         (f"{EACH}<addresses>beta</addresses>", None, 1),
-        (EACH, ("process", "web:db at beta", "stopped"), 1),
+        (EACH, ("process", "web:db", "stopped", "beta"), 1),
         (EACH, ("address", "beta", "drained"), 1),
     ],
 )
 def test_expected_number_of_copies_follows_the_rules_and_operator_commands(
     rule: str | None, intent: Any, expected: int | None
 ) -> None:
-    intents = (Intent(intent[0], intent[1], intent[2], 1, "alpha"),) if intent else ()
+    intents = (
+        (Intent(intent[0], intent[1], intent[2], 1, "alpha", "", *intent[3:]),) if intent else ()
+    )
     found = copies(rule, {"alpha": STOPPED, "beta": STOPPED}, intents=intents)
     assert (found["running"], found.get("expected")) == (0, expected)
 

@@ -279,8 +279,8 @@ def test_stop_on_a_host_that_fenced_its_peers_affects_only_its_own_replica() -> 
     request = it.ask_master("stop_process", E)
     assert it.execute_all() == ["stop e:e at alpha"]
     assert it.response(request) == CompleteRequest(request)
-    held = {intent.name for intent in it.core.view().intents if intent.wanted == "stopped"}
-    assert held == {"e:e at alpha"}
+    held = {(i.name, i.address) for i in it.core.view().intents if i.wanted == "stopped"}
+    assert held == {("e:e", "alpha")}
 
 
 # --- restarts ------------------------------------------------------------------------------

@@ -98,7 +98,9 @@ def test_missing_replica_is_a_failure_unless_its_host_is_drained() -> None:
     assert published(it) == ["RUNNING!"]
     states = {slot.replica: slot.state for slot in it.why(WEB).slots}
     assert states == {LOCAL: State.READY, "beta": State.STOPPED_BY_OPERATOR, "gamma": State.READY}
-    assert [(i.name, i.wanted) for i in it.core.view().intents] == [(f"{WEB} at beta", "stopped")]
+    assert [(i.name, i.address, i.wanted) for i in it.core.view().intents] == [
+        (WEB, "beta", "stopped")
+    ]
     it.set_intent("drained", "beta")
     it.seconds(1)
     assert published(it) == ["RUNNING"]

@@ -59,11 +59,7 @@ const planned = computed(
 /** The namespecs of which an operator has stopped the copy on some host. */
 const partlyHeld = computed(
   () =>
-    new Set(
-      clusterSummary.value.intents
-        .filter(({ name }) => name.includes(" at "))
-        .map(({ name }) => name.split(" at ")[0]),
-    ),
+    new Set(clusterSummary.value.intents.filter(({ address }) => address).map(({ name }) => name)),
 );
 
 /** Returns whether a start could add a copy of a process. */
@@ -192,7 +188,7 @@ export function copyActions(namespec: string, address: string): Action[] {
     disabledProcessReason(namespec) || (!isReachable(address) && `${address} is unreachable`);
   const { wanted = 0 } = copiesOf(namespec);
   const isSingle = wanted === 1 && !partlyHeld.value.has(namespec);
-  const isHeld = intents.value.has(`process ${namespec} at ${address}`);
+  const isHeld = intents.value.has(`process ${namespec} ${address}`);
   const move = moveAction(namespec);
   const actions = about(`${namespec} on ${address}`, [
     {

@@ -86,6 +86,7 @@ export interface Plan {
 export interface Intent {
   kind: string;
   name: string;
+  address: string;
   wanted: string;
   by: string;
   why: string;

@@ -28,7 +28,7 @@ function CopyState({ namespec, facts }: { namespec: string; facts: HostFacts | u
   const checks = health.get(namespec)?.filter((each) => each.address === address);
   const shown = worstHealth(statename, checks)?.statename;
   if (shown) return <State name={`${statename} (${shown.toLowerCase()})`} tone={toneOf(shown)} />;
-  const isHeld = intents.value.has(`process ${namespec} at ${address}`);
+  const isHeld = intents.value.has(`process ${namespec} ${address}`);
   return (
     <>
       <State name={statename} tone={toneOf(statename, expected)} />{" "}

@@ -24,9 +24,15 @@ export interface Counts {
   unreachable: number;
 }
 
-/** Operator intents by kind and name: "process shop:web", "address beta". */
+/** Operator intents by kind, name and host: "process shop:web", "process shop:web beta", "address beta". */
 export const intents = computed(
-  () => new Map(clusterSummary.value.intents.map((each) => [`${each.kind} ${each.name}`, each])),
+  () =>
+    new Map(
+      clusterSummary.value.intents.map((each) => [
+        `${each.kind} ${each.name} ${each.address}`.trimEnd(),
+        each,
+      ]),
+    ),
 );
 
 /** The health status by application. Unlike an object, a map has no key such as "constructor". */

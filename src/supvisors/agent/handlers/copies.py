@@ -13,7 +13,7 @@ from supvisors.agent.handlers.lookup import name_of
 from supvisors.api.results import CopiesBody, CopyBody, CopyCountsBody
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import HELD, ClusterView, replica_name
+from supvisors.core.view import HELD, ClusterView
 from supvisors.domain.model import (
     BY_SURVIVAL,
     PRESENT_STATES,
@@ -106,7 +106,9 @@ class _Expectation:
         self._labelled = view.labelled
         self._up = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING}
         self._desired_states = {
-            each.name: each.wanted for each in view.intents if each.kind == "process"
+            (each.name, each.address): each.wanted
+            for each in view.intents
+            if each.kind == "process"
         }
         self._unused = {each.address for each in view.absences if each.absent}
         self._unused |= {
@@ -127,7 +129,7 @@ class _Expectation:
         rule = self._rules.process(info.group, info.name)
         if not self._rules.is_managed(info.group) or rule.wait_exit:
             return None
-        desired = self._desired_states.get(name, "auto")
+        desired = self._desired_states.get((name, ""), "auto")
         if desired == "stopped" or (desired in HELD and not present):
             return 0
         if not present:
@@ -142,7 +144,7 @@ class _Expectation:
         allowed = rule.allowed_hosts(process_index(info.name, index), self._hosts, self._labelled)
         named = {each.address for each in reports}.intersection(allowed)
         return sum(
-            self._desired_states.get(replica_name(name, host)) not in HELD
+            self._desired_states.get((name, host)) not in HELD
             for host in named
             if host in present or host not in self._unused
         )

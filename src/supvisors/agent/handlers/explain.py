@@ -111,7 +111,9 @@ def get_process_facts(context: CommandContext, named: str) -> object:
     """Return the state, PID, last exit and restart count of the matching processes on each host."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
     offsets_ms = clock_offsets_ms(context)
-    desired_states = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
+    desired_states = {
+        i.name: i.wanted for i in context.view.intents if i.kind == "process" and not i.address
+    }
     return [
         {**_facts(each, offsets_ms), "wanted": desired_states.get(each.info.namespec, "auto")}
         for each in context.view.infos

@@ -144,7 +144,8 @@ def strategy(kinds: type[_Strategy], what: str, name_or_number: str | int) -> _S
 
 def intent_of(view: ClusterView, kind: str, name: str) -> Intent | None:
     """Return the operator's request (such as a stop or drain) for a process or host, or None."""
-    return next((each for each in view.intents if (each.kind, each.name) == (kind, name)), None)
+    whole = (each for each in view.intents if not each.address)
+    return next((each for each in whole if (each.kind, each.name) == (kind, name)), None)
 
 
 def desired_state(view: ClusterView, kind: str, name: str) -> IntentState:

@@ -249,6 +249,7 @@ def intent_info(intent: Intent) -> dict[str, object]:
     return {
         "kind": intent.kind,
         "name": intent.name,
+        "address": intent.address,
         "wanted": intent.wanted,
         "by": intent.by,
         "why": intent.why,

@@ -18,7 +18,7 @@ from supvisors.core import ClusterView
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
-from supvisors.core.view import HELD, replica_name
+from supvisors.core.view import HELD
 
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
@@ -108,7 +108,7 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
         group = status.application_name
         name = status.process_name
         namespec = lookup.name_of(status)
-        if not new.is_managed(group) or namespec in held:
+        if not new.is_managed(group) or (namespec, "") in held:
             continue
         is_new = is_automatic(new, group, name) and not is_automatic(context.rules, group, name)
         is_single = new.process(group, name).single
@@ -116,9 +116,7 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
         # A program that has one instance ignores the stops of its former replicas.
         drops_stops = is_single and not was_single and is_automatic(new, group, name)
         if drops_stops and not is_new:
-            is_new = any(
-                replica_name(namespec, host.address_name) in held for host in view.addresses
-            )
+            is_new = any((namespec, host.address_name) in held for host in view.addresses)
         if is_new and not status.addresses:
             starting.append(namespec)
         elif is_single and not was_single and len(status.addresses) > 1:
@@ -132,8 +130,8 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
         yield f"no host has a group or program for these applications: {_names(unknown)}"
 
 
-def _held(view: ClusterView) -> set[str]:
-    return {each.name for each in view.intents if each.kind == "process" and each.wanted in HELD}
+def _held(view: ClusterView) -> set[tuple[str, str]]:
+    return {(each.name, each.address) for each in view.intents if each.wanted in HELD}
 
 
 def _names(names: list[str]) -> str:

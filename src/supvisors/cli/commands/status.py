@@ -152,9 +152,13 @@ def show_status(
     levels = found["application_health"]
     if "cluster" in found:
         console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
-    intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
+    intents = {
+        (each["kind"], each["name"]): each["wanted"]
+        for each in found["intents"]
+        if not each["address"]
+    }
     rules = found.get("rules", {})
-    copies = _stopped_copies(intents)
+    copies = _stopped_copies(found)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
@@ -320,13 +324,12 @@ def _host_labels(
     return Text(", ").join(Text(*mark) for mark in marks)
 
 
-def _stopped_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[str]]:
+def _stopped_copies(found: Body) -> dict[str, list[str]]:
     """Return the hosts on which an operator has stopped or disabled a copy, by namespec."""
     copies: dict[str, list[str]] = {}
-    for (kind, name), intent in intents.items():
-        process, _, address = name.partition(" at ")
-        if kind == "process" and address and intent in _INTENT_LABELS:
-            copies.setdefault(process, []).append(address)
+    for intent in found["intents"]:
+        if intent["address"] and intent["wanted"] in _INTENT_LABELS:
+            copies.setdefault(intent["name"], []).append(intent["address"])
     return copies
 
 

@@ -145,7 +145,9 @@ class ClusterModel:
         hosts = self.cluster.addresses.values()
         self.down_hosts = {h.address_name for h in hosts if h.state is not AddressState.RUNNING}
         self.warnings = {text.partition(" ")[0]: text for text in self.summary["warnings"]}
-        self.intents = {(i["kind"], i["name"]): i["wanted"] for i in self.summary["intents"]}
+        self.intents = {
+            (i["kind"], i["name"]): i["wanted"] for i in self.summary["intents"] if not i["address"]
+        }
 
     def health_of(self, name: str) -> HealthStatus | None:
         """Return the health to show next to the state of a process, or None."""

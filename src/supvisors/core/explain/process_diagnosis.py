@@ -33,7 +33,7 @@ from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import in_order
-from supvisors.core.view import HELD, Intent, SlotStatus, replica_name
+from supvisors.core.view import HELD, Intent, SlotStatus
 from supvisors.domain.model import (
     FAILED_HEALTH,
     AddressState,
@@ -129,7 +129,7 @@ class ProcessDiagnosis:
         """
         applications = {each.application_name: each for each in self._publisher.applications()}
         cluster = self._views.cluster()
-        intents = {each.name: each for each in commands if each.kind == "process"}
+        intents = {(each.name, each.address): each for each in commands if each.kind == "process"}
         unstopped: dict[str, list[str]] = {}
         suspects = self._views.irregular() | self._processes.conflicts
         suspects.update(
@@ -137,10 +137,10 @@ class ProcessDiagnosis:
         )
         for process in in_order(suspects):
             name = process.namespec
-            intent = intents.get(name)
+            intent = intents.get((name, ""))
             outcomes = self._views.outcomes(name)
             for address in process.awake if intents else ():
-                own = intents.get(replica_name(name, address.name), intent)
+                own = intents.get((name, address.name), intent)
                 if own is not None and own.wanted == "stopped":
                     unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
             held = intent if intent is not None and intent.wanted in HELD else None

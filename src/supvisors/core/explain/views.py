@@ -42,7 +42,6 @@ from supvisors.core.view import (
     PlanStatus,
     ProcessExplanation,
     SlotStatus,
-    replica_name,
 )
 from supvisors.domain.model import ALL_ADDRESSES, AddressState, ProcessState
 
@@ -241,7 +240,7 @@ class Views:
                 found += self._intents_of(name)
             elif name in named and (intent := self._program_intent(process)) is not None:
                 found.append(intent)
-        return tuple(sorted(found, key=lambda each: (each.kind, each.name)))
+        return tuple(sorted(found, key=lambda each: (each.kind, each.name, each.address)))
 
     def _program_intent(self, process: Process) -> Intent | None:
         """Return the operator's command that still applies to a program, or None.
@@ -263,9 +262,9 @@ class Views:
         replicas.update(r for r, each in outcomes.items() if r and _is_stopped_locally(each))
         for replica in sorted(replicas):
             desired = self._desired.of_slot(name, replica)
-            intent = _intent_of(replica_name(name, replica), desired, outcomes.get(replica))
+            intent = _intent_of(name, desired, outcomes.get(replica))
             if intent is not None and (program is None or program.wanted != intent.wanted):
-                found.append(intent)
+                found.append(replace(intent, address=replica))
         return found
 
     def why(self, namespec: str) -> ProcessExplanation | None:
