@@ -89,8 +89,8 @@ def test_commands_use_the_daemons_variables_and_directory_and_the_web_ui_works(
     port = internal_port()
     with socket.create_server(("127.0.0.1", port + 5)):  # the first choice for the web UI
         done = init(host.conf, "--reload", "--at", f"127.0.0.1:{port}")
-    assert "supvisors page" in succeeded(done)
-    page = run("page", "--no-browser", "-c", host.conf)
+    assert "supvisors ui" in succeeded(done)
+    page = run("ui", "--no-browser", "-c", host.conf)
     assert f"ssh -L {port + 6}:127.0.0.1:{port + 6} " in page.stderr
     assert_signs_in(http.client.HTTPConnection("127.0.0.1", port + 6), page.stdout)
     assert (tmp_path / "supvisors.log").read_text()
@@ -106,7 +106,7 @@ def test_join_and_a_second_init_serve_the_web_ui_on_the_network(host: LiveHost) 
     assert "update supvisors supvisors_http" in succeeded(init(host.conf, "--web", "network"))
     check_one_line(init(host.conf, "--web", "off"), 1, "http_port")
     host.ctl("update", "supvisors", "supvisors_http")
-    wait_for(lambda: run("page", "--no-browser", "-c", host.conf).stdout.startswith("https:"))
+    wait_for(lambda: run("ui", "--no-browser", "-c", host.conf).stdout.startswith("https:"))
     host.wait_ready()
     other = LiveHost(host.directory / "b")
     try:
@@ -114,7 +114,7 @@ def test_join_and_a_second_init_serve_the_web_ui_on_the_network(host: LiveHost) 
         line = succeeded(run("cluster", "invite", "-c", host.conf)).strip()
         words = (line, "--web", "network", "--reload", *place())
         succeeded(run("cluster", "join", *words, "-c", other.conf))
-        link = succeeded(run("page", "--no-browser", "-c", other.conf))
+        link = succeeded(run("ui", "--no-browser", "-c", other.conf))
         url = urlsplit(link)
         assert (url.scheme, url.hostname) == ("https", socket.gethostname().lower())
         options = supervisor_conf.read(str(other.conf)).collected.options

@@ -223,7 +223,7 @@ def test_buttons_are_disabled_by_role_and_show_the_reason(
     tab.keys("x")
     tab.button("Stop").click(force=True)
     assert not tab.button("Cancel").count()
-    link = run("page", "--no-browser", "-c", shop.conf).stdout.strip()
+    link = run("ui", "--no-browser", "-c", shop.conf).stdout.strip()
     other = Tab(context, link, "hosts?show=host:beta")
     expect(other.detail).to_contain_text(
         "Fence, Unfence, Set log level unavailable: requires the role admin"

@@ -111,7 +111,7 @@ def test_command_is_not_repeated_when_the_http_server_dies(
 ) -> None:
     shop.cluster.wait_operation()
     shop.cluster.wait_agreement()
-    link = run("page", "--no-browser", "-c", shop.conf).stdout.strip()
+    link = run("ui", "--no-browser", "-c", shop.conf).stdout.strip()
     tab = Tab(context, link, "application?name=shop")
     shop.gate.touch()
     tab.button("Restart").click()

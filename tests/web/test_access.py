@@ -78,7 +78,7 @@ def test_a_token_removed_before_the_body_arrives_is_rejected(host: Host) -> None
 
 def test_a_sign_in_link_works_once_and_is_not_on_a_command_line(host: Host, tmp_path: Path) -> None:
     variables = {"BROWSER": "echo", "XDG_CACHE_HOME": str(tmp_path), "SUDO_USER": "carol"}
-    link, opened = run("page", "-c", host.supervisord.conf, cwd=None, **variables).stdout.split()
+    link, opened = run("ui", "-c", host.supervisord.conf, cwd=None, **variables).stdout.split()
     file = Path(opened.removeprefix("file://"))
     assert link in file.read_text()
     assert file.stat().st_mode & 0o777 == 0o600
@@ -88,9 +88,7 @@ def test_a_sign_in_link_works_once_and_is_not_on_a_command_line(host: Host, tmp_
     assert "set-cookie" not in session.headers
     carol = replace(host.anonymous, token=session.json["token"])
     assert carol.get("me").json == {"name": "carol", "role": "operate"}
-    host.anonymous.post("session", {"ticket": ticket}).assert_error(
-        401, "run 'supvisors page' again"
-    )
+    host.anonymous.post("session", {"ticket": ticket}).assert_error(401, "run 'supvisors ui' again")
     assert carol.call("DELETE", "session").status == 204
     carol.get("me").assert_error(401)
 

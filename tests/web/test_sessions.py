@@ -24,7 +24,7 @@ def test_sign_in_link_expires_after_a_minute_and_a_session_after_twelve_idle_hou
     now = 59
     caller = access.open_session(REQUEST, early)
     now = 60
-    with pytest.raises(HttpError, match="run 'supvisors page' again"):
+    with pytest.raises(HttpError, match="run 'supvisors ui' again"):
         access.open_session(REQUEST, late)
     for _ in range(3):
         now += 11 * 3600

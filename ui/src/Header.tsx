@@ -160,7 +160,7 @@ function urgentMessage(): Message | undefined {
     return [
       tone,
       <>
-        {wrong}Your session or token is no longer valid. Run <code>supvisors page</code> to sign in
+        {wrong}Your session or token is no longer valid. Run <code>supvisors ui</code> to sign in
         again.
       </>,
       button("OK", () => {

@@ -43,7 +43,7 @@ GROUPS: Final = {
             "commands.status", "Show the state of all hosts and programs, and any warnings."
         ),
         "top": CommandRow("commands.top", "Monitor and control the cluster in a full-screen view."),
-        "page": CommandRow("commands.http_server", "Open the web UI in a browser and sign in."),
+        "ui": CommandRow("commands.http_server", "Open the web UI in a browser and sign in."),
         "events": CommandRow("commands.events", "Print state changes as they happen."),
         "stats": CommandRow("commands.stats", "Show the CPU, memory, disk and network usage."),
     },
@@ -117,6 +117,7 @@ COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.i
 ALIASES: Final = {"logs": "tail"}
 #: The commands and subcommands that no longer exist, and the replacement of each.
 REMOVED: Final = {
+    "page": "ui",
     "site": "cluster",
 }
 #: Commands whose function takes one name, and is wrapped to accept several names.

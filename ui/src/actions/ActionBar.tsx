@@ -19,7 +19,7 @@ export const pressedByKey = signal<{ place: string; label: string } | null>(null
 export function missingRoleReason(command: string): string {
   const role = caller.value?.needs[command];
   return role
-    ? `requires the role ${role}, but you have ${caller.value?.role}; sign in with 'supvisors page --role ${role}'`
+    ? `requires the role ${role}, but you have ${caller.value?.role}; sign in with 'supvisors ui --role ${role}'`
     : "";
 }
 

@@ -38,7 +38,7 @@ function SignIn() {
             )}
       </p>
       <p class="quiet">
-        Run <code>supvisors page</code> on this host to get a sign-in link. To stay signed in when
+        Run <code>supvisors ui</code> on this host to get a sign-in link. To stay signed in when
         the server restarts, enter a token from{" "}
         <code>supvisors tokens add NAME --role operate</code> instead.
       </p>

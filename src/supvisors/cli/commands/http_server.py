@@ -1,4 +1,4 @@
-"""`supvisors page` and `hooks`, the commands that use this host's HTTP server.
+"""`supvisors ui` and `hooks`, the commands that use this host's HTTP server.
 
 The secret in a sign-in link is never passed on a command line, where other users could read it.
 """
@@ -30,7 +30,7 @@ from supvisors.system.atomic_file import make_directory, write_file
 hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
 
-def page(
+def ui(
     role: Annotated[
         Role,
         typer.Option(

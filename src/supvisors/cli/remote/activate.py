@@ -105,7 +105,7 @@ def announce_web(planned: ParsedConf, conf_option: str, *, wait: bool) -> None:
             server.call_rpc(client, "get_hooks")  # the HTTP server executes this query
             break
         time.sleep(POLL_PERIOD_S)
-    command = "page" if has_socket else "tokens add NAME --role operate"
+    command = "ui" if has_socket else "tokens add NAME --role operate"
     print(f"To sign in to the web UI on port {port}, run 'supvisors {command}{conf_option}'.")
 
 

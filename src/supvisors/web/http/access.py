@@ -33,9 +33,9 @@ ENTRIES_MAX: Final = 4096
 #: The web UI recognises a rejected token by the words "valid token" in a WebSocket close reason.
 NO_TOKEN: Final = (
     "a valid token is required. Hint: create one on this host with 'supvisors tokens add' and send "
-    "'Authorization: Bearer TOKEN', or sign in with 'supvisors page'"
+    "'Authorization: Bearer TOKEN', or sign in with 'supvisors ui'"
 )
-NO_TICKET: Final = "this link has expired or was already used. Hint: run 'supvisors page' again"
+NO_TICKET: Final = "this link has expired or was already used. Hint: run 'supvisors ui' again"
 #: These headers reveal an undeclared proxy, behind which all clients appear to be on loopback.
 _PROXY_HEADERS: Final = ("forwarded", "x-forwarded-for", "x-real-ip", "via")
 

@@ -15,7 +15,7 @@ from supvisors.web.routes.streaming import MEDIA_TYPES
 
 LIVE_PATH: Final = f"{PREFIX}/live"
 TICKET: Final = Parameter(
-    "ticket", str, "The one-time ticket from the link that `supvisors page` prints."
+    "ticket", str, "The one-time ticket from the link that `supvisors ui` prints."
 )
 
 
