@@ -65,22 +65,28 @@ def test_the_command_list_shows_the_first_line_of_each_commands_help(name: str) 
     assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name].help
 
 
-@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "replay", "version", *HOLDERS}))
+@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "version", *HOLDERS}))
 def test_commands_that_contact_supervisord_accept_the_conf_option(name: str) -> None:
     """test_keys.py checks the same for the subcommands of `keys`."""
     assert "-c, --conf CONF" in run(name, "--help").stdout
 
 
 @pytest.mark.parametrize(
-    "words", ["rules show", "rules reload", "cluster restart", "cluster shutdown"]
+    "words",
+    [
+        "debug record",
+        "debug loglevel",
+        "rules show",
+        "rules reload",
+        "cluster restart",
+        "cluster shutdown",
+    ],
 )
 def test_subcommands_that_contact_supervisord_accept_the_conf_option(words: str) -> None:
     assert "-c, --conf CONF" in run(*words.split(), "--help").stdout
 
 
-@pytest.mark.parametrize(
-    "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", *HOLDERS})
-)
+@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "top", *HOLDERS}))
 def test_every_command_has_a_json_option(name: str) -> None:
     assert "--json" in run(name, "--help").stdout
 
@@ -144,8 +150,8 @@ def test_the_console_script_matches_the_module_entry_point() -> None:
         (["events", "--seconds", "-1"], ["--seconds"]),
         (["events", "--since", "yesterday"], ["'yesterday'", "2h"]),
         (["events", "process", "--since", "2h"], ["'event'", "to the kinds of event to show"]),
-        (["record"], ["FILE", "See 'supvisors record --help'"]),
-        (["replay", "x", "--drop", "2"], ["--drop", "0<=x<=1"]),
+        (["debug", "record"], ["FILE", "See 'supvisors debug record --help'"]),
+        (["debug", "replay", "x", "--drop", "2"], ["--drop", "0<=x<=1"]),
         (["demo", "--addresses", "6"], ["--addresses", "1<=x<=5"]),
         (["fence"], ["HOST", "See 'supvisors fence --help'"]),
         (["unfence"], ["HOST", "See 'supvisors unfence --help'"]),

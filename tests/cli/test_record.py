@@ -1,4 +1,4 @@
-"""`supvisors record` and `supvisors replay`: clients receive what was recorded."""
+"""`supvisors debug record` and `supvisors debug replay`: clients receive what was recorded."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_state_and_changes_are_recorded_until_ctrl_c(make_agent: MakeSite, tmp_p
     file = tmp_path / "day.jsonl"
     agent.publish(BODIES["supvisors"])
     agent.change(RUNNING)
-    with running("record", file, "--port", str(agent.port)) as process:
+    with running("debug", "record", file, "--port", str(agent.port)) as process:
         wait_for_text(file, "nginx")
         agent.change(STOPPED)
         wait_for_text(file, '"application","body":{"application_name":"web","statecode":0')
@@ -84,11 +84,11 @@ def test_record_reads_the_port_from_the_configuration_and_never_overwrites(
     agent = make_agent()
     file = tmp_path / "day.jsonl"
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = {agent.port}\n")
-    with running("record", file, "-c", conf, "--count", "1") as process:
+    with running("debug", "record", file, "-c", conf, "--count", "1") as process:
         while process.poll() is None:
             agent.change(RUNNING)
     assert process.returncode == 0
-    check_one_line(run("record", file, "-c", conf), 1, str(file), "File exists")
+    check_one_line(run("debug", "record", file, "-c", conf), 1, str(file), "File exists")
 
 
 @pytest.mark.needs("root")
@@ -158,7 +158,9 @@ def test_a_synchronised_client_receives_every_replayed_event(
                     return held
         raise AssertionError("the stream ended")
 
-    with running("replay", recording, "--port", str(port), "--speed", "4", "--stay", "60", *faults):
+    with running(
+        "debug", "replay", recording, "--port", str(port), "--speed", "4", "--stay", "60", *faults
+    ):
         held = asyncio.run(asyncio.wait_for(scenario(), TIMEOUT_S))
     assert held == list(range(1, 201))
 
@@ -176,7 +178,9 @@ def test_a_dialect_1_client_receives_the_replayed_statuses_in_order(recording: P
     listener.subscribe_process_status()
     listener.start()
     try:
-        done = run("replay", recording, "--port", str(port), "--speed", "100", "--stay", "0.5")
+        done = run(
+            "debug", "replay", recording, "--port", str(port), "--speed", "100", "--stay", "0.5"
+        )
         assert done.returncode == 0, done.stderr
         received = [timestamps.get(timeout=TIMEOUT_S) for _ in range(201)]
         assert received == [*range(1, 201), 0]
@@ -191,7 +195,7 @@ def test_record_reports_a_full_disk(make_agent: MakeSite, tmp_path: Path) -> Non
     file = tmp_path / "day.jsonl"
     for number in range(20):
         agent.change(RUNNING, f"{number}{'x' * 100}")
-    words = ("record", str(file), "--port", str(agent.port), "--seconds", "20")
+    words = ("debug", "record", str(file), "--port", str(agent.port), "--seconds", "20")
     done = subprocess.run(
         ["sh", "-c", 'ulimit -f 1; exec "$@"', "sh", *COMMAND, *words],
         capture_output=True,
@@ -207,11 +211,16 @@ def test_replay_reports_an_invalid_file_a_missing_file_and_a_busy_port(
 ) -> None:
     nonsense = write(tmp_path, "nonsense\n", "x")
     port = str(free_port())
-    check_one_line(run("replay", nonsense, "--port", port), 1, str(nonsense), "line 1")
-    check_one_line(run("replay", tmp_path / "none", "--port", port), 1, "none", "supvisors record")
+    check_one_line(run("debug", "replay", nonsense, "--port", port), 1, str(nonsense), "line 1")
+    check_one_line(
+        run("debug", "replay", tmp_path / "none", "--port", port),
+        1,
+        "none",
+        "supvisors debug record",
+    )
     with socket.create_server(("127.0.0.1", 0)) as server:
         taken = server.getsockname()[1]
-        done = run("replay", recording, "--port", str(taken))
+        done = run("debug", "replay", recording, "--port", str(taken))
     assert done.returncode == 1
     assert f"port {taken} is in use" in done.stderr
 

@@ -65,7 +65,7 @@ def recorded_alarms(hosts: Cluster, name: str) -> list[str]:
     """Return the applications with an alarm in the snapshot of a synchronised client."""
     recording = hosts.directory / "recording"
     recording.unlink(missing_ok=True)
-    run("record", recording, "--count", "1", "-c", hosts.by_name[name].conf)
+    run("debug", "record", recording, "--count", "1", "-c", hosts.by_name[name].conf)
     entries = map(json.loads, recording.read_text().splitlines())
     return [each["body"]["application_name"] for each in entries if each.get("header") == "alarm"]
 

@@ -176,7 +176,7 @@ def test_events_and_record_commands_connect_remotely_with_keys(
     host.ctl("start", "flip:0")
     done = run("events", "--since", "1h", "--application", "flip", *there, *keys, *one)
     assert json.loads(done.stdout)["body"]["group"] == "flip", done.stderr
-    done = run("record", str(recording), *there, *keys, "--count", "1")
+    done = run("debug", "record", str(recording), *there, *keys, "--count", "1")
     assert '"header":"address"' in recording.read_text(), done.stderr
     check_one_line(run("events", *there, "--key", str(file)), 1, "--key needs --server-key")
     check_one_line(
@@ -186,7 +186,16 @@ def test_events_and_record_commands_connect_remotely_with_keys(
         "supvisors keys client make",
     )
     check_one_line(
-        run("record", str(tmp_path / "new"), *there, "--key", str(file), "--server-key", "short"),
+        run(
+            "debug",
+            "record",
+            str(tmp_path / "new"),
+            *there,
+            "--key",
+            str(file),
+            "--server-key",
+            "short",
+        ),
         1,
         "40 characters",
         "supvisors keys show",

@@ -84,7 +84,7 @@ def check_late(hosts: Cluster, desk: Caller) -> None:
     with desk.stream() as messages:
         assert until(messages, "snapshot")[-1]["data"]["health"] == [health]
     recording = hosts.directory / "recording"
-    run("record", recording, "--count", "1", "-c", hosts.by_name["desk"].conf)
+    run("debug", "record", recording, "--count", "1", "-c", hosts.by_name["desk"].conf)
     entries = map(json.loads, recording.read_text().splitlines())
     assert [each["body"] for each in entries if each.get("header") == "health"] == [health]
 

@@ -141,15 +141,15 @@ def test_a_url_with_credentials_changes_the_log_level_of_that_agent_only(
     star: Star, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     desk = star.hosts.by_name["desk"]
-    rejected = run("-s", star.supervisord_url, "loglevel", "error")
+    rejected = run("-s", star.supervisord_url, "debug", "loglevel", "error")
     assert rejected.returncode == 1
     assert "SUPVISORS_PASSWORD" in rejected.stderr
 
     monkeypatch.setenv("SUPVISORS_USERNAME", "ann")
     monkeypatch.setenv("SUPVISORS_PASSWORD", "open sesame")
-    assert "choose one of" in run("loglevel", "loud", "-s", star.supervisord_url).stderr
+    assert "choose one of" in run("debug", "loglevel", "loud", "-s", star.supervisord_url).stderr
     for level, action in (("ERROR", "stop"), ("debug", "start")):
-        assert run("loglevel", level, "-s", star.supervisord_url).returncode == 0
+        assert run("debug", "loglevel", level, "-s", star.supervisord_url).returncode == 0
         star.run(f"{action} ntp --address desk")
 
     def since(level: str) -> str:
@@ -165,7 +165,7 @@ def test_the_log_level_of_another_host_is_set_from_a_console_and_from_a_director
 ) -> None:
     desk = star.hosts.by_name["desk"]
     hub = star.hosts.by_name["hub"]
-    star.run("loglevel warn --address hub")
+    star.run("debug loglevel warn --address hub")
     wait_for(lambda: "log level changed level=warn" in hub.agent_log(), hub.agent_log)
     assert hub.rpc().supvisors.change_log_level("critical", "desk") is True
     wait_for(lambda: "log level changed level=critical" in desk.agent_log(), desk.agent_log)

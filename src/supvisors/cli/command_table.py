@@ -79,8 +79,7 @@ GROUPS: Final = {
         "conciliate": CommandRow(
             "commands.conflicts", "Resolve conflicts by stopping duplicate copies of programs."
         ),
-        "loglevel": CommandRow("commands.debug", "Change the log level of a host's agent."),
-        "debug": CommandRow("commands.debug", "Collect information for a bug report."),
+        "debug": CommandRow("commands.debug", "Investigate a bug, or record and replay events."),
     },
     "Manage hosts": {
         "cluster": CommandRow(
@@ -108,8 +107,6 @@ GROUPS: Final = {
         "hooks": CommandRow(
             "commands.http_server", "List or test the notification hooks of this host."
         ),
-        "record": CommandRow("commands.record", "Record the published events in a file."),
-        "replay": CommandRow("commands.replay", "Publish recorded events again, to test a client."),
     },
 }
 COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.items()}
@@ -118,6 +115,9 @@ ALIASES: Final = {"logs": "tail"}
 #: The commands and subcommands that no longer exist, and the replacement of each.
 REMOVED: Final = {
     "page": "ui",
+    "record": "debug record",
+    "replay": "debug replay",
+    "loglevel": "debug loglevel",
     "site": "cluster",
 }
 #: Commands whose function takes one name, and is wrapped to accept several names.

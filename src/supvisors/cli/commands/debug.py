@@ -1,4 +1,4 @@
-"""`supvisors debug` and `loglevel`: collect information for bug reports."""
+"""`supvisors debug`: tools for bug reports and for testing event clients."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from typing import Annotated
 
 import typer
 
+from supvisors.cli.commands.record import record
+from supvisors.cli.commands.replay import replay
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
@@ -13,11 +15,13 @@ from supvisors.cli.remote.names import JsonOption, complete_address
 from supvisors.cli.setup.conf_option import ConfOption
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
+debug.command()(record)
+debug.command()(replay)
 
 
 @debug.callback()
 def _group() -> None:
-    """Collect information for a bug report."""
+    """Investigate a bug, or record and replay events."""
 
 
 @debug.command()
@@ -33,6 +37,7 @@ def dump(conf: ConfOption = None) -> None:
         print(text, end="")
 
 
+@debug.command()
 def loglevel(
     level: Annotated[
         str,

@@ -1,4 +1,4 @@
-"""`supvisors record`: writes the published events to a file.
+"""`supvisors debug record`: writes the published events to a file.
 
 The file is line-buffered, so it has every event received so far even if the command is killed. If
 the event port cannot be reached, the file is removed again. The removal uses a descriptor of the
@@ -54,7 +54,7 @@ def record(
     """Record the published events in a file.
 
     The file starts with the current state of the cluster, followed by every change with its
-    timestamp, as one JSON object per line. Use 'supvisors replay' to publish it again.
+    timestamp, as one JSON object per line. Use 'supvisors debug replay' to publish it again.
 
     The exit status is 0 after --count, --seconds, Ctrl-C or SIGTERM. If the command cannot connect
     to the event port, it prints the reason and exits with status 1.

@@ -1,4 +1,4 @@
-"""`supvisors replay`: publishes a recording again.
+"""`supvisors debug replay`: publishes a recording again.
 
 The whole file is read and validated before the port is opened.
 """
@@ -23,7 +23,9 @@ STAY_S: Final = 3.0
 
 
 def replay(
-    file: Annotated[str, typer.Argument(metavar="FILE", help="A file from 'supvisors record'.")],
+    file: Annotated[
+        str, typer.Argument(metavar="FILE", help="A file from 'supvisors debug record'.")
+    ],
     port: Annotated[
         int | None,
         typer.Option(
@@ -64,8 +66,8 @@ def replay(
     is needed. The replay starts when the first client connects, or after 3 seconds.
 
     \b
-      supvisors replay FILE --speed 100   100 times faster
-      supvisors replay FILE --drop 0.1    simulate a lossy network
+      supvisors debug replay FILE --speed 100   100 times faster
+      supvisors debug replay FILE --drop 0.1    simulate a lossy network
 
     The exit status is 0 at the end of the recording, and after Ctrl-C or SIGTERM.
     """
@@ -75,11 +77,11 @@ def replay(
             entries = list(read(stream))
     except (OSError, UnicodeDecodeError) as error:
         raise CommandError(
-            f"{file}: {error}", "pass a file that 'supvisors record' created"
+            f"{file}: {error}", "pass a file that 'supvisors debug record' created"
         ) from None
     except InvalidRecordingError as error:
         raise CommandError(
-            f"{file}: {error}", "create a new recording with 'supvisors record'"
+            f"{file}: {error}", "create a new recording with 'supvisors debug record'"
         ) from None
 
     async def publish() -> None:
