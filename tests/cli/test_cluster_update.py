@@ -1,4 +1,4 @@
-"""Cluster-wide `reread` and `update`: concurrency, the order of hosts, and health checks."""
+"""Cluster-wide `update`: concurrency, the order of hosts, and health checks."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import typer
 
-from supvisors.cli.commands.fleet import reread, update
+from supvisors.cli.commands.fleet import update
 from supvisors.cli.remote import rolling_update
 from supvisors.cli.remote.all_hosts import CONCURRENT_CALLS_MAX, for_each
 from supvisors.client.errors import CommandError
@@ -60,7 +60,7 @@ def test_hosts_with_the_same_result_are_grouped_in_the_output(
     with serving(
         cluster_stub([f"h{n}" for n in range(1000)], reread_configuration=read), tmp_path
     ) as conf:
-        assert reread(conf=conf) == 1
+        assert update(dry_run=True, conf=conf) == 1
     assert capsys.readouterr().out.splitlines() == [
         "h0, h1, h2, h3, h4, h5, h6, h8 and 989 more:",
         "  changed: shop",

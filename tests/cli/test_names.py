@@ -108,7 +108,7 @@ def completed(*words: str) -> list[str]:
         (["rules", "show", "-c", "CONF", "c"], ["cron", "cron:cron"]),
         (["conciliate", "S"], ["SENICIDE", "STOP"]),
         (["start", "--strategy", "L"], ["LESS_LOADED", "LOCAL", "LESS_LOADED_NODE"]),
-        (["cluster", "re"], ["remove", "replace", "reread", "restore", "restart", "recover"]),
+        (["cluster", "re"], ["remove", "replace", "restore", "restart", "recover"]),
     ],
 )
 def test_names_are_completed(words: list[str], expected: list[str], tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""`supvisors cluster reread`, `update`, `versions` and `check` on three real hosts."""
+"""`supvisors cluster update`, `versions` and `check` on three real hosts."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ def reread_changes_nothing(hosts: Cluster) -> None:
     before = [host.states() for host in hosts.by_name.values()]
     write(hosts, shop("stopwaitsecs = 9"))
     write(hosts, programs({}) + MAIL, "gamma")
-    done = run("cluster", "reread", "-c", hosts.by_name["alpha"].conf)
+    done = run("cluster", "update", "--dry-run", "-c", hosts.by_name["alpha"].conf)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout == (
         "alpha, beta:\n  changed: shop\n  added: mail\ngamma:\n  removed: shop\n  added: mail\n"

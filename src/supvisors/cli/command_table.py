@@ -118,6 +118,7 @@ REMOVED: Final = {
     "record": "debug record",
     "replay": "debug replay",
     "loglevel": "debug loglevel",
+    "cluster reread": "cluster update --dry-run",
     "site": "cluster",
 }
 #: Commands whose function takes one name, and is wrapped to accept several names.

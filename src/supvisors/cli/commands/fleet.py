@@ -1,4 +1,4 @@
-"""`supvisors cluster reread`, `update`, `versions` and `check`, which run on every host.
+"""`supvisors cluster update`, `versions` and `check`, which run on every host.
 
 An update first shows the pending changes of all hosts, and changes nothing unless all of them have
 responded. The exit status is 1 if a host does not respond.
@@ -19,7 +19,7 @@ from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.remote.rolling_update import has_changes, update_in_batches
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
 
@@ -35,24 +35,6 @@ WithoutOption = Annotated[
 ]
 _KINDS: Final = ("removed", "changed", "added")
 _TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")
-
-
-def reread(
-    only: OnlyArgument = None,
-    without: WithoutOption = None,
-    as_json: JsonOption = False,
-    conf: ConfOption = None,
-) -> int:
-    """Show which configuration changes are pending on each host.
-
-    Each supervisord reads its configuration files, as with 'supervisorctl reread', and reports the
-    groups that were added, changed or removed. No program is started or stopped.
-    """
-    supervisord = server.find_server(conf)
-    responses = all_hosts.call_all_hosts(
-        supervisord, "reread_configuration", only or (), without or ()
-    )
-    return _show(responses, as_json, _print_pending_changes)
 
 
 def update(
@@ -80,14 +62,16 @@ def update(
             "continues.",
         ),
     ] = 10,
+    dry_run: DryRunOption = False,
     yes: YesOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
     """Run 'supervisorctl update' on each host in turn.
 
-    The command shows the pending changes and asks for confirmation. It changes nothing if a host
-    does not respond or has an invalid configuration.
+    Each supervisord rereads its configuration. The command shows the added, changed and removed
+    groups, and asks for confirmation. It changes nothing if a host does not respond or has an
+    invalid configuration.
 
     A host is finished when its updated programs have run for --healthy-time without a failure. All
     updated hosts are checked again before each step and at the end, and the first failure stops the
@@ -98,6 +82,8 @@ def update(
     responses = all_hosts.call_all_hosts(
         supervisord, "reread_configuration", only or (), without or ()
     )
+    if dry_run:
+        return _show(responses, as_json, _print_pending_changes)
     pending = [name for name, reading in responses.results.items() if has_changes(reading)]
     outcomes: dict[str, str] = {}
     if not as_json:

@@ -25,7 +25,6 @@ for _subcommand in (
     roster.leave,
     directors.promote,
     directors.demote,
-    fleet.reread,
     fleet.update,
     fleet.versions,
     fleet.check,

@@ -22,7 +22,7 @@ POLL_PERIOD_S: Final = 0.25
 QUIET_S: Final = 1.0
 #: How long a host may be unreachable. An agent that hangs is restarted well within this time.
 UNREACHABLE_TIMEOUT_S: Final = 60.0
-_REREAD_HINT: Final = "'supvisors cluster reread' shows the remaining changes"
+_REREAD_HINT: Final = "'supvisors cluster update --dry-run' shows the remaining changes"
 
 
 @dataclass
