@@ -1,4 +1,4 @@
-"""The output of `supvisors why` and `supvisors facts`."""
+"""The output of `supvisors why`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.commands.why import facts, why
+from supvisors.cli.commands.why import why
 from tests.cli.stub import Stub, serving
 
 NOW_MS = 1_769_860_800_000
@@ -201,28 +201,13 @@ def test_why_shows_a_disabled_process_and_its_extra_arguments(
     assert "beta yes, once it is enabled" in result
 
 
-def test_facts_command_prints_one_row_per_host(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    with serving(Stub(get_process_facts=FACTS), tmp_path) as conf:
-        facts("web:db", conf=conf)
-    assert lines(capsys.readouterr().out) == [
-        "PROCESS HOST STATE PID LAST EXIT RAN FOR RESTARTS SINCE WHY",
-        "web:db alpha EXITED code 3 1.200 s 4 2026-01-31 12:00:00.000+00:00 rule of web",
-        "web:db beta RUNNING 77 0",
-    ]
-
-
-def test_facts_command_prints_values_common_to_all_hosts_once(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    more = {"decided": "no address fits", "wanted": "disabled"}
-    found = [{**each, **more} for each in FACTS]
-    with serving(Stub(get_process_facts=found), tmp_path) as conf:
-        facts("web:db", conf=conf)
-    assert lines(capsys.readouterr().out)[3:] == [
-        "web:db is marked as FATAL: no address fits",
-        "web:db is disabled, and cannot be started",
+def test_why_prints_one_row_per_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    with serving(Stub(why=WHY, get_process_facts=FACTS), tmp_path) as conf:
+        why("web:db", conf=conf)
+    assert lines(capsys.readouterr().out)[6:9] == [
+        "HOST STATE PID LAST EXIT RAN FOR RESTARTS SINCE WHY",
+        "alpha EXITED code 3 1.200 s 4 2026-01-31 12:00:00.000+00:00 rule of web",
+        "beta RUNNING 77 0",
     ]
 
 
@@ -234,30 +219,20 @@ def test_facts_command_prints_values_common_to_all_hosts_once(
         ({"exit_code": "", "spawn_error": "can't find command"}, "can't find command"),
     ],
 )
-def test_facts_command_shows_how_the_last_run_exited(
+def test_why_shows_how_the_last_run_exited(
     changes: dict[str, Any], words: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with serving(Stub(get_process_facts=[{**FACTS[0], **changes}]), tmp_path) as conf:
-        facts("web:db", conf=conf)
-    assert words in lines(capsys.readouterr().out)[1]
+    with serving(Stub(why=WHY, get_process_facts=[{**FACTS[0], **changes}]), tmp_path) as conf:
+        why("web:db", conf=conf)
+    assert words in lines(capsys.readouterr().out)[7]
 
 
-def test_facts_command_prints_a_message_when_no_host_has_reported(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    with serving(Stub(get_process_facts=[]), tmp_path) as conf:
-        facts("web:db", conf=conf)
-    assert capsys.readouterr().out == "no host has reported the state of web:db\n"
-
-
-def test_why_and_facts_support_json_output(
+def test_why_as_json_includes_the_facts_of_each_host(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(why=WHY, get_process_facts=FACTS), tmp_path) as conf:
         why("web:db", conf=conf, as_json=True)
-        assert json.loads(capsys.readouterr().out) == WHY
-        facts("web:db", conf=conf, as_json=True)
-        assert json.loads(capsys.readouterr().out) == FACTS
+        assert json.loads(capsys.readouterr().out) == {**WHY, "facts": FACTS}
 
 
 def test_why_explains_a_program_that_supvisors_has_never_started(

@@ -71,7 +71,7 @@ QUERIES: Final = tuple(
     and not re.search("statistics|versions|update|tail|output|hooks", spec.route)
 )
 COMMANDS: Final = (
-    *("status", "status --json", "why shop", "why shop:db", "facts shop:web", "history"),
+    *("status", "status --json", "why shop", "why shop:db", "why shop:web", "history"),
     *("conflicts", "plans", "debug dump", "availability"),
 )
 _INTERNAL_ERROR: Final = re.compile("Traceback|internal error")

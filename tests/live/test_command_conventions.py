@@ -135,7 +135,6 @@ def test_stop_waits_for_a_process_that_is_already_stopping(hosts: Cluster) -> No
     ("line", "names"),
     [
         ("why shop", ["shop:db", "shop:web"]),
-        ("facts shop", ["shop:db", "shop:web"]),
         ("logs shop", ["shop:db", "shop:web"]),
         ("stats shop", ["shop:db", "shop:web"]),
         ("what-if restart ntp", ["ntp:ntp"]),

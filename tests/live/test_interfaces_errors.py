@@ -45,7 +45,7 @@ NAMES: Final = [
     Call("get_process_info", (NOBODY,), f"supervisorctl sprocesses {NOBODY}"),
     Call("get_application_rules", ("nobody",), "rules show nobody"),
     Call("get_process_rules", (NOBODY,), f"rules show {NOBODY}"),
-    Call("get_process_facts", (NOBODY,), f"facts {NOBODY}"),
+    Call("get_process_facts", (NOBODY,), f"why {NOBODY}"),
     Call("why", (NOBODY,), f"why {NOBODY}"),
     Call("tail_process", (NOBODY, "", "stdout", 100), f"tail {NOBODY}"),
     Call("tail_process", ("app:base", "nobody", "stdout", 9), "tail app:base --address nobody"),

@@ -54,7 +54,7 @@ INFORMS: Final = [
     (Call("get_plans", (), "plans --json"), "[]"),
     (Call("get_history", (28800,), "history"), "became the master"),
     (Call("get_availability", ("app",), "availability app"), "app"),
-    (Call("get_process_facts", ("app:base",), "facts app:base"), "automatic start of app"),
+    (Call("get_process_facts", ("app:base",), "why app:base"), "automatic start of app"),
     (Call("why", ("app:base",), "why app:base"), "automatic start of app"),
     (Call("why_application", ("app",), "why app --brief"), "app:base"),
     (Call("tail_process", ("app:base", "", "stdout", 100), "tail app:base"), "written"),

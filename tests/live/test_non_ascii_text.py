@@ -106,7 +106,7 @@ def test_supervisors_deferred_responses_keep_non_ascii_names(proxy: Any) -> None
     [
         ("status", ["größe", "caméra:caméra"]),
         ("why caméra", ["caméra:caméra", "on größe"]),
-        ("facts caméra", ["größe", "RUNNING"]),
+        ("why caméra", ["größe", "RUNNING"]),
         ("tail caméra", [READ]),
         ("restart caméra:caméra", ["caméra:caméra is restarted"]),
     ],

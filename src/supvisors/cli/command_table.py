@@ -60,9 +60,6 @@ GROUPS: Final = {
             "commands.tail", "Show the end of a program's log. 'logs' does the same."
         ),
         "why": CommandRow("commands.why", "Explain why a program is in its current state."),
-        "facts": CommandRow(
-            "commands.why", "Show a program's pid, last exit and restarts on each host."
-        ),
         "history": CommandRow(
             "commands.history", "Show past host failures, elections and operator commands."
         ),
@@ -119,11 +116,12 @@ REMOVED: Final = {
     "replay": "debug replay",
     "loglevel": "debug loglevel",
     "cluster reread": "cluster update --dry-run",
+    "facts": "why",
     "site": "cluster",
 }
 #: Commands whose function takes one name, and is wrapped to accept several names.
 _MULTI_NAME_COMMANDS: Final = frozenset(
-    "start stop restart why facts enable disable drain undrain fence unfence absent".split()
+    "start stop restart why enable disable drain undrain fence unfence absent".split()
 )
 
 #: A function that returns its exit status (None for success), or a `Typer` with subcommands.

@@ -181,7 +181,7 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
     if is_reachable:
         statuses = [s for s in statuses if _is_configured(context, lookup.name_of(s), address)]
     if not statuses:
-        text = f"{named} is not configured on {address}. Hint: see 'supvisors facts {named}'"
+        text = f"{named} is not configured on {address}. Hint: see 'supvisors why {named}'"
         raise CommandRejectedError("FAILED", text)
     targets = _names([s for s in statuses if address in s.addresses or _has_replicas(context, s)])
     if targets:

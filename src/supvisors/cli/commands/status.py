@@ -85,7 +85,7 @@ def status(
     The output lists the hosts, applications and processes, then the starts and stops in progress,
     then the warnings. COPIES is the number of running copies of a process, followed by the expected
     number if the rules determine one. A process has one line for each copy, unless it has more than
-    five; 'supvisors facts NAME' lists them all.
+    five; 'supvisors why NAME' lists them all.
 
     A process that has not passed its health checks is shown as RUNNING (waiting), RUNNING (late) or
     RUNNING (unhealthy), with the reason. The last two cause a warning and match --failed.

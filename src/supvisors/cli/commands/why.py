@@ -1,4 +1,4 @@
-"""`supvisors why` and `supvisors facts`: explain a process's state, and show its details."""
+"""`supvisors why`: explains a process's state, and shows its details."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from supvisors.base.plain_text import printable
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
+from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, namespec_of
 from supvisors.cli.remote.targets import connected, expand
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
@@ -27,7 +27,6 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
-from supvisors.domain.model import namespec
 
 _LABEL_WIDTH: Final = len("restarts")
 #: The description of each intent (desired state) of a process.
@@ -53,20 +52,27 @@ def why(
     whether an operator has stopped or disabled it, the hosts on which it can and cannot start, and
     its recent state changes with their causes. For an application, each process is shown in turn;
     with --json, as a separate object.
+
+    One table has a line for each host that has the program. LAST EXIT and RAN FOR describe the last
+    run that ended there. RESTARTS counts Supervisor's automatic restarts.
     """
     if brief:
         _why_briefly(name, as_json, conf)
         return
     with connected(conf, programs=[name]) as supervisord:
         reports = server.call_for_each(supervisord, "why", expand(supervisord, name))
+        facts: dict[str, list[Body]] = {}
+        for each in server.call_rpc(supervisord, "get_process_facts", as_namespec(name)):
+            facts.setdefault(namespec_of(each), []).append(each)
     with suppress_broken_pipe():
         for number, found in enumerate(reports):
+            on_hosts = facts.get(found["namespec"], [])
             if as_json:
-                print(json.dumps(found, indent=2))
+                print(json.dumps({**found, "facts": on_hosts}, indent=2))
                 continue
             if number:
                 print()
-            show_why(open_console(), found)
+            show_why(open_console(), found, on_hosts)
 
 
 def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
@@ -81,24 +87,7 @@ def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
             print_table(open_console(), ("PROCESS", "SEQUENCE", "WHY"), rows, is_first=True)
 
 
-def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show a program's pid, last exit and restarts on each host.
-
-    There is one line for each host on which the program is configured. LAST EXIT and RAN FOR
-    describe the last run that ended on that host. RESTARTS counts Supervisor's automatic restarts.
-    """
-    with connected(conf, programs=[name]) as supervisord:
-        found = server.call_rpc(supervisord, "get_process_facts", as_namespec(name))
-    with suppress_broken_pipe():
-        if as_json:
-            print(json.dumps(found, indent=2))
-        elif found:
-            show_facts(open_console(), found)
-        else:
-            print(printable(f"no host has reported the state of {name}"))
-
-
-def show_why(console: Console, found: Body) -> None:
+def show_why(console: Console, found: Body, facts: Sequence[Body]) -> None:
     """Print why a process is in its state, where it can start, and its recent state changes."""
     state = state_text(found, is_bad=not found["expected_exit"])
     places = ", ".join(found["addresses"])
@@ -112,6 +101,7 @@ def show_why(console: Console, found: Body) -> None:
     )
     for label, text in why_lines(found):
         console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(text)))
+    _show_facts(console, facts)
     may_start = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
     print_table(
         console,
@@ -174,25 +164,13 @@ def _state_with_health(facts: Body) -> Text:
     return state_text(facts, is_bad=not facts["expected"])
 
 
-def show_facts(console: Console, found: Sequence[Body]) -> None:
-    """Print a table of each process's state, pid, last exit and restart count on each host."""
-    titles = (
-        "PROCESS",
-        "HOST",
-        "STATE",
-        "PID",
-        "LAST EXIT",
-        "RAN FOR",
-        "RESTARTS",
-        "SINCE",
-        "WHY",
-    )
+def _show_facts(console: Console, found: Sequence[Body]) -> None:
+    """Print a table of a process's state, pid, last exit and restart count on each host."""
     print_table(
         console,
-        titles,
+        ("HOST", "STATE", "PID", "LAST EXIT", "RAN FOR", "RESTARTS", "SINCE", "WHY"),
         (
             (
-                namespec(each["application_name"], each["process_name"]),
                 each["address"],
                 _state_with_health(each),
                 str(each["pid"] or ""),
@@ -204,19 +182,7 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
             )
             for each in found
         ),
-        is_first=True,
     )
-    for remark in dict.fromkeys(remark for each in found for remark in _remarks(each)):
-        console.print(printable(remark), markup=False, highlight=False)
-
-
-def _remarks(each: Body) -> Iterator[str]:
-    """Yield a note if the process is marked as FATAL, or was stopped or disabled by an operator."""
-    name = namespec(each["application_name"], each["process_name"])
-    if each["decided"]:
-        yield f"{name} is marked as FATAL: {each['decided']}"
-    if each["wanted"] in ("stopped", "disabled"):
-        yield f"{name} is {_INTENT_TEXTS[each['wanted']]}"
 
 
 def _describe_exit(each: Body) -> str:

@@ -110,7 +110,7 @@ def _polls(supervisord: Server, namespec: str) -> Iterator[tuple[Facts, bool]]:
             raise CommandError("interrupted", "'supvisors status' shows the state") from None
     raise CommandError(
         f"timed out after {WAIT_TIMEOUT_S:g} s while waiting for {namespec}",
-        f"'supvisors facts {namespec}' shows its state on each host",
+        f"'supvisors why {namespec}' shows its state on each host",
     )
 
 
