@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 import typer
 
-from supvisors.cli.commands.conflicts import STRATEGIES, conciliate, conflicts
+from supvisors.cli.commands.conflicts import STRATEGIES, conciliate
+from supvisors.cli.commands.status import status
 from supvisors.client.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
@@ -28,14 +29,14 @@ def test_conflicts_lists_the_processes_and_the_available_strategies(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_conflicts=[CONFLICT]), tmp_path) as conf:
-        conflicts(conf=conf)
+        status(conflicts=True, conf=conf)
         table, choices = capsys.readouterr().out.split("\n\n")
         assert all(f"  {name} " in choices for name in STRATEGIES if name != "USER")
         assert [line.split() for line in table.splitlines()] == [
             ["PROCESS", "STATE", "HOSTS"],
             ["web:db", "RUNNING", "alpha,", "beta"],
         ]
-        conflicts(conf=conf, as_json=True)
+        status(conflicts=True, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == [CONFLICT]
 
 
@@ -43,7 +44,7 @@ def test_conflicts_prints_a_message_when_there_are_none(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_conflicts=[]), tmp_path) as conf:
-        conflicts(conf=conf)
+        status(conflicts=True, conf=conf)
     assert capsys.readouterr().out == "no program is in conflict\n"
 
 

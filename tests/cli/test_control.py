@@ -30,7 +30,7 @@ from tests.cli.stub import Stub, refused, serving
             start,
             {"name": "web:*", "no_wait": True},
             ("start_process", "", "web:*", "", False),
-            "the start of web:* was requested; 'supvisors plans' shows the progress",
+            "the start of web:* was requested; 'supvisors status --plans' shows the progress",
         ),
         (
             start,
@@ -68,7 +68,7 @@ from tests.cli.stub import Stub, refused, serving
             restart,
             {"name": "web:db", "rolling": 1, "no_wait": True},
             ("rolling_restart", "web:db", 1, False),
-            "the restart of web:db was requested; 'supvisors plans' shows the progress",
+            "the restart of web:db was requested; 'supvisors status --plans' shows the progress",
         ),
     ],
 )

@@ -22,7 +22,7 @@ ADDRESSES = [{"address_name": "alpha"}, {"address_name": "beta"}]
     ("wait", "message"),
     [
         (True, "beta is drained, until 'supvisors undrain beta'\n"),
-        (False, "the drain of beta was requested; 'supvisors plans' shows the progress\n"),
+        (False, "the drain of beta was requested; 'supvisors status --plans' shows the progress\n"),
     ],
 )
 def test_drain_calls_the_agent_and_prints_the_result(

@@ -158,7 +158,8 @@ def test_the_console_script_matches_the_module_entry_point() -> None:
         (["absent"], ["HOST", "See 'supvisors absent --help'"]),
         (["why"], ["NAME", "See 'supvisors why --help'"]),
         (["rules", "x"], ["'x'", "See 'supvisors rules --help'"]),
-        (["plans", "beta"], ["(beta)", "See 'supvisors plans --help'"]),
+        (["status", "--plans", "--check"], ["--plans cannot be combined with --check"]),
+        (["status", "--plans", "--conflicts"], ["--plans cannot be combined with --conflicts"]),
     ],
 )
 def test_a_usage_error_is_one_line_with_a_hint(args: list[str], message: list[str]) -> None:

@@ -1,4 +1,4 @@
-"""The output of `supvisors plans`."""
+"""The output of `supvisors status --plans`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.commands.plans import plan_line, plans
+from supvisors.cli.commands.plans import plan_line
+from supvisors.cli.commands.status import status
 from tests.cli.stub import Stub, serving
 
 PLAN: dict[str, Any] = {
@@ -25,12 +26,12 @@ def test_active_plans_are_shown_as_a_table_or_as_json(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(get_plans=[PLAN]), tmp_path) as conf:
-        plans(conf=conf)
+        status(plans=True, conf=conf)
         assert [line.split("  ")[0].strip() for line in capsys.readouterr().out.splitlines()] == [
             "PLAN",
             "stop",
         ]
-        plans(conf=conf, as_json=True)
+        status(plans=True, conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == [PLAN]
 
 
@@ -39,7 +40,7 @@ def test_a_large_plan_is_wrapped_into_short_lines(
 ) -> None:
     names = [f"web:front_{number}" for number in range(200)]
     with serving(Stub(get_plans=[{**PLAN, "waiting": names}]), tmp_path) as conf:
-        plans(conf=conf)
+        status(plans=True, conf=conf)
     text = capsys.readouterr().out
     assert max(map(len, text.splitlines())) < 120
     assert all(name in text for name in names)
@@ -49,9 +50,9 @@ def test_prints_a_message_when_no_plan_is_active(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with serving(Stub(), tmp_path) as conf:
-        plans(conf=conf)
+        status(plans=True, conf=conf)
         assert capsys.readouterr().out == "no starts or stops are in progress\n"
-        plans(conf=conf, as_json=True)
+        status(plans=True, conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == []
 
 

@@ -72,7 +72,7 @@ QUERIES: Final = tuple(
 )
 COMMANDS: Final = (
     *("status", "status --json", "why shop", "why shop:db", "why shop:web", "history"),
-    *("conflicts", "plans", "debug dump", "availability"),
+    *("status --conflicts", "status --plans", "debug dump", "status --availability"),
 )
 _INTERNAL_ERROR: Final = re.compile("Traceback|internal error")
 

@@ -64,7 +64,12 @@ def test_commands_work_when_a_name_has_a_control_character(hosts: Cluster) -> No
     assert done.returncode == 0, done.stderr
     assert "a␁b" in [each["application_name"] for each in json.loads(done.stdout)["applications"]]
     assert "shop:db" in run("why", "shop", "-c", conf).stdout
-    wait_for(lambda: "shop" in run("availability", "-c", conf).stdout, "shop has data", 20, 0.5)
+    wait_for(
+        lambda: "shop" in run("status", "--availability", "-c", conf).stdout,
+        "shop has data",
+        20,
+        0.5,
+    )
 
 
 def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: Cluster) -> None:

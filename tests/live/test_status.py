@@ -99,7 +99,7 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
 
 def test_availability_lists_our_own_programs_only_by_name(shared: LiveHost) -> None:
     def listed(*names: str) -> list[str]:
-        done = run("availability", *names, "-c", shared.conf)
+        done = run("status", "--availability", *names, "-c", shared.conf)
         return [line.split()[0] for line in done.stdout.splitlines()[1:]]
 
     assert listed() == ["camera"]

@@ -63,15 +63,8 @@ GROUPS: Final = {
         "history": CommandRow(
             "commands.history", "Show past host failures, elections and operator commands."
         ),
-        "availability": CommandRow(
-            "commands.availability", "Show the availability of applications over the last 24 hours."
-        ),
-        "plans": CommandRow("commands.plans", "Show the starts and stops that are in progress."),
         "what-if": CommandRow(
             "commands.what_if", "Preview the effect of a command or of a host failure."
-        ),
-        "conflicts": CommandRow(
-            "commands.conflicts", "List programs that should run once but run on several hosts."
         ),
         "conciliate": CommandRow(
             "commands.conflicts", "Resolve conflicts by stopping duplicate copies of programs."
@@ -117,6 +110,9 @@ REMOVED: Final = {
     "loglevel": "debug loglevel",
     "cluster reread": "cluster update --dry-run",
     "facts": "why",
+    "plans": "status --plans",
+    "conflicts": "status --conflicts",
+    "availability": "status --availability",
     "site": "cluster",
 }
 #: Commands whose function takes one name, and is wrapped to accept several names.

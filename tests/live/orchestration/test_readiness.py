@@ -119,7 +119,7 @@ def test_operation_waits_for_readiness_across_agent_restart_and_master_change(
     with held(scenario, operation) as command:
         wait_output(scenario, "status", "RUNNING (waiting)")
         restart_agent_and_change_master(scenario)
-        wait_output(scenario, "plans", "waits for its readiness check exec ready")
+        wait_output(scenario, "status --plans", "waits for its readiness check exec ready")
         if name == "start":
             wait_output(scenario, "why shop:db", "its readiness check exec ready")
             wait_output(scenario, "why shop:web", "it waits for shop:db")
@@ -202,7 +202,7 @@ def test_unmet_requirement_rejects_commands_and_delays_a_recovery(scenario: Scen
 
     scenario.hold_readiness("store:db")
     scenario.supvisors("gamma").start_application("", "store", False)
-    wait_output(scenario, "plans", "shop:web requires store:db, which is RUNNING (WAITING")
+    wait_output(scenario, "status --plans", "shop:web requires store:db, which is RUNNING (WAITING")
     scenario.assert_never(lambda: scenario.starts("shop:web") > 1, "shop:web waits")
     scenario.release_readiness("store:db")
     scenario.wait_running("shop:web")

@@ -1,4 +1,4 @@
-"""`supvisors conflicts` and `conciliate`: list and resolve duplicate copies of a process."""
+"""`supvisors status --conflicts` and `conciliate`: list and resolve duplicate copies."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan
 from supvisors.cli.remote.targets import connected
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table, state_text
+from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import ConciliationStrategy, namespec
 
 STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy if strategy != "USER"]
@@ -29,15 +30,9 @@ To resolve all conflicts at once, run 'supvisors conciliate STRATEGY':
 'supvisors what-if conciliate STRATEGY' shows which copies would stop."""
 
 
-def conflicts(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """List programs that should run once but run on several hosts.
-
-    A conflict is a program that runs on more than one host although its rule allows only one copy.
-    This can happen after a network partition, or if the program was started with supervisorctl.
-    Programs without rules are never in conflict. Unless conciliation_strategy is set, the master
-    itself stops a copy that a failover has replaced.
-    """
-    found = server.call(conf, "get_conflicts")
+def show_conflicts(agent: AgentClient, as_json: bool) -> None:
+    """Print the programs that should run once but run on several hosts."""
+    found = agent.get_conflicts()
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
@@ -74,6 +69,9 @@ def conciliate(
 ) -> None:
     """Resolve conflicts by stopping duplicate copies of programs.
 
+    A conflict is a program that runs on several hosts although its rule allows only one copy, for
+    example after a network partition. 'supvisors status --conflicts' lists them.
+
     'supvisors conciliate --keep HOST NAME' resolves the conflict of one program. It keeps the copy
     on HOST and waits until the other copies have stopped.
 
@@ -105,7 +103,7 @@ def conciliate(
             f"'supvisors conciliate --keep HOST {strategy}'"
         )
     done = server.call(conf, "conciliate", strategy)
-    text = "conflicts are being resolved: 'supvisors conflicts' lists those that remain"
+    text = "conflicts are being resolved: 'supvisors status --conflicts' lists those that remain"
     print_result("conciliate", done, text, as_json)
 
 

@@ -1,4 +1,4 @@
-"""`supvisors plans`: shows the starts and stops that are in progress."""
+"""`supvisors status --plans`: shows the starts and stops that are in progress."""
 
 from __future__ import annotations
 
@@ -11,22 +11,16 @@ from rich.text import Text
 
 from supvisors.base.plain_text import printable
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import Body, open_console, print_table
+from supvisors.client.supervisord import AgentClient
 
 #: Lists of names are wrapped at this width, because a plan can have hundreds of them.
 LINE_WIDTH: Final = 48
 
 
-def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show the starts and stops that are in progress.
-
-    A plan is a sequence of starts and stops that the master executes, for example to start an
-    application or to recover from the failure of a program or a host.
-    """
-    found = server.call(conf, "get_plans")
+def show_plans(agent: AgentClient, as_json: bool) -> None:
+    """Print the starts and stops in progress."""
+    found = agent.get_plans()
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))

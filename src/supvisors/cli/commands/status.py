@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import signal
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
 from typing import Annotated, Final
@@ -22,13 +22,14 @@ from supvisors.base.plain_text import printable
 from supvisors.cli.commands.plans import print_plans
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
+from supvisors.cli.remote.names import FilterArgument, JsonOption, complete_address, namespec_of
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import AgentClient
 
 #: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
 NO_WARNINGS_TEXT: Final = "OK: no warnings"
@@ -73,9 +74,19 @@ def status(
     watched: Annotated[
         bool, typer.Option("--watch", help="Refresh the output every second, until Ctrl-C.")
     ] = False,
-    as_json: Annotated[
-        bool, typer.Option("--json", help="Print the complete status as one JSON object.")
+    plans: Annotated[
+        bool, typer.Option("--plans", help="Show only the starts and stops in progress.")
     ] = False,
+    conflicts: Annotated[
+        bool, typer.Option("--conflicts", help="Show only programs that run on too many hosts.")
+    ] = False,
+    availability: Annotated[
+        bool,
+        typer.Option(
+            "--availability", help="Show the last 24 hours of all or the named applications."
+        ),
+    ] = False,
+    as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
     """Show the state of all hosts and programs, and any warnings.
@@ -93,9 +104,30 @@ def status(
     Supvisors' own programs are shown only if they are not running, and the checksum of the rules
     only if it differs between hosts.
 
+    The percentage of --availability is the part of the time in which an application was not Down.
+    It leaves out the time in which the application was stopped on purpose, and the time without
+    data. A host collects data only while its HTTP server runs.
+
     The exit status is 0 even if there are warnings, and 1 if the status is unavailable. For cron or
     Nagios, use --check, which prints one line for each warning, or a line that starts with 'OK:'.
     """
+    if plans or conflicts or availability:
+        options = {
+            "--plans": plans,
+            "--conflicts": conflicts,
+            "--availability": availability,
+            "NAME": names and not availability,
+            "--all": show_all,
+            "--failed": failed,
+            "--address": address,
+            "--check": check,
+            "--watch": watched,
+        }
+        part, *others = (option for option, value in options.items() if value)
+        if others:
+            raise typer.BadParameter(f"{part} cannot be combined with {others[0]}")
+        _show_part(server.connect(conf), part, names or (), as_json)
+        return SUCCESS
     if watched and (check or as_json):
         raise typer.BadParameter("--watch cannot be combined with --check or --json")
     supervisord = server.find_server(conf)
@@ -125,6 +157,17 @@ def status(
         else:
             print(*(map(printable, found["warnings"] or [NO_WARNINGS_TEXT])), sep="\n")
     return FAILURE if check and found["warnings"] else SUCCESS
+
+
+def _show_part(agent: AgentClient, option: str, names: Sequence[str], as_json: bool) -> None:
+    from supvisors.cli.commands import availability, conflicts, plans  # slow to import
+
+    if option == "--plans":
+        plans.show_plans(agent, as_json)
+    elif option == "--conflicts":
+        conflicts.show_conflicts(agent, as_json)
+    else:
+        availability.show_availability(agent, names, as_json)
 
 
 def show_status(

@@ -60,7 +60,7 @@ def why(
         _why_briefly(name, as_json, conf)
         return
     with connected(conf, programs=[name]) as supervisord:
-        reports = server.call_for_each(supervisord, "why", expand(supervisord, name))
+        reports = server.query_listed(server.connect(conf).why, expand(supervisord, name))
         facts: dict[str, list[Body]] = {}
         for each in server.call_rpc(supervisord, "get_process_facts", as_namespec(name)):
             facts.setdefault(namespec_of(each), []).append(each)

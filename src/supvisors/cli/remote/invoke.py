@@ -28,7 +28,7 @@ from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
 
 #: The subcommands that show the progress of an operation. Only the master runs plans. Stopping a
 #: process, or starting one on the local host, needs no plan and is visible only in the status.
-PLANS: Final = "plans"
+PLANS: Final = "status --plans"
 STATUS: Final = "status"
 #: How often the plans are polled.
 POLL_PERIOD_S: Final = 0.3
@@ -106,7 +106,7 @@ def call_with_progress(
                 if console is not None:
                     show(_poll_progress(supervisord, plan_filter))
     except KeyboardInterrupt:
-        hint = "'supvisors plans' shows the progress"
+        hint = "'supvisors status --plans' shows the progress"
         raise CommandError("stopped waiting, but the operation continues", hint) from None
     return response.result()
 

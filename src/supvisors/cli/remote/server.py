@@ -10,13 +10,15 @@ import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeVar
 
 from supvisors.cli.errors import print_error
 from supvisors.client import conf_file, supervisord
 from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
 from supvisors.client.supervisord import ANSWER_TIMEOUT_S, AgentClient, Server, server_of
+
+_T = TypeVar("_T")
 
 
 def connect(conf: str | None) -> AgentClient:
@@ -50,22 +52,20 @@ def call_rpc(
     return supervisord.call(server, method, *params, timeout_s=timeout_s, warn=warn)
 
 
-def call_for_each(
-    server: Server, method: str, names: Sequence[str], *, is_strict: bool = False
-) -> list[Any]:
+def query_listed(query: Callable[[str], _T], names: Sequence[str]) -> list[_T]:
     """Call a query for each name that the agent has listed, and return the results.
 
     A name that it does not find, such as one that XML-RPC has altered, only causes a warning.
 
     Raises:
-        CommandError: a call failed, no name was found, or one was not found and `is_strict` is set.
+        CommandError: a call failed, or no name was found.
     """
     found = []
     for name in names:
         try:
-            found.append(call_rpc(server, method, name))
+            found.append(query(name))
         except CommandError as error:
-            if is_strict or error.fault != "BAD_NAME" or (name == names[-1] and not found):
+            if error.fault != "BAD_NAME" or (name == names[-1] and not found):
                 raise
             print_error(str(error))
     return found

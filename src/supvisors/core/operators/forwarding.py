@@ -140,7 +140,9 @@ class RequestForwarder:
         if is_large:
             why = self._table.problem or "the master has changed. Hint: run the command again"
             return f"the command may or may not take effect, because it is not stored yet: {why}"
-        why = self._table.problem or "the master has changed. Hint: check 'supvisors plans'"
+        why = (
+            self._table.problem or "the master has changed. Hint: check 'supvisors status --plans'"
+        )
         return f"the command takes effect when it is stored, which is still pending: {why}"
 
     def _has_confirmed(self, host: Address, rules: RulesRecord) -> bool:

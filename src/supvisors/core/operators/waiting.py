@@ -130,7 +130,7 @@ class WaitingRequests:
         elif self._clock.now >= wait.deadline_s:
             text = (
                 f"the command has not finished after {LIMIT_S:.0f} s and is still running: follow "
-                "it with 'supvisors plans'"
+                "it with 'supvisors status --plans'"
             )
         else:
             return None
