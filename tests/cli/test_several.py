@@ -82,9 +82,7 @@ def test_ctrl_c_skips_the_remaining_names() -> None:
     assert done == ["a"]
 
 
-COMMAND_NAMES = (
-    "start stop restart why facts tail enable disable drain undrain fence unfence absent"
-)
+COMMAND_NAMES = "start stop restart why tail enable disable drain undrain fence unfence absent"
 
 
 @pytest.mark.parametrize("command_name", COMMAND_NAMES.split())

@@ -48,8 +48,8 @@ def bad_pattern(pattern: str, error: PatternError) -> str:
 def not_in_conflict(named: str) -> str:
     """Return the error for a request to keep one copy of a process that has no duplicates."""
     return (
-        f"{named} is not in conflict, so there is no copy to choose. Hint: 'supvisors status --conflicts' "
-        "lists the conflicts, and 'supvisors move' moves a program"
+        f"{named} is not in conflict, so there is no copy to choose. Hint: "
+        "'supvisors status --conflicts' lists the conflicts, and 'supvisors move' moves a program"
     )
 
 

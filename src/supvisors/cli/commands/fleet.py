@@ -118,11 +118,15 @@ def update(
             updated = [name for name in outcomes if name not in failed]
             _print_json({**responses.as_json(), "updated": updated, "failed": failed, "left": left})
     if failed:
-        rest = f", and was not started on {all_hosts.names(left)}" if left else ""
-        problem = f"the update failed on {all_hosts.names(list(failed))}{rest}"
-        fix = "fix or revert the change and run 'supvisors cluster update' again"
-        raise CommandError(problem, f"{fix}, or skip a host with --without {next(iter(failed))}")
+        raise _update_error(list(failed), left)
     return SUCCESS
+
+
+def _update_error(failed: list[str], left: list[str]) -> CommandError:
+    rest = f", and was not started on {all_hosts.names(left)}" if left else ""
+    problem = f"the update failed on {all_hosts.names(failed)}{rest}"
+    fix = "fix or revert the change and run 'supvisors cluster update' again"
+    return CommandError(problem, f"{fix}, or skip a host with --without {failed[0]}")
 
 
 def versions(

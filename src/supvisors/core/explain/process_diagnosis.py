@@ -637,6 +637,7 @@ def _still_running(why: str, copies: Sequence[str]) -> str:
     if len(copies) > NAMES_MAX:
         names += f" and {len(copies) - NAMES_MAX} more"
     return (
-        f"still running although recorded as stopped ({why}): {names}. Hint: if 'supvisors status --plans' "
-        "shows no stop in progress, run 'supvisors stop' again, or 'supvisors start' to undo it"
+        f"still running although recorded as stopped ({why}): {names}. Hint: if "
+        "'supvisors status --plans' shows no stop in progress, run 'supvisors stop' again, or "
+        "'supvisors start' to undo it"
     )

@@ -518,7 +518,7 @@ class Requests:
             if outcome.status.state is State.STOPPING and outcome.status.cause == restart:
                 text = (
                     f"{process.namespec} is already being restarted, by {explain.describe(restart)}"
-                    ". Hint: follow that restart with 'supvisors status --plans', and then try again"
+                    ". Hint: follow that restart with 'supvisors status --plans', then try again"
                 )
                 raise RequestRejectedError("FAILED", text)
 
