@@ -38,9 +38,9 @@ function SignIn() {
             )}
       </p>
       <p class="quiet">
-        Run <code>supvisors ui</code> on this host to get a sign-in link. To stay signed in when
-        the server restarts, enter a token from{" "}
-        <code>supvisors tokens add NAME --role operate</code> instead.
+        Run <code>supvisors ui</code> on this host to get a sign-in link. To stay signed in when the
+        server restarts, enter a token from <code>supvisors tokens add NAME --role operate</code>{" "}
+        instead.
       </p>
       <div class="controls">
         <label>
