@@ -30,9 +30,9 @@ def print_state(cluster: Cluster) -> None:
         print_line({"header": header_of(body), "body": body_as_dict(body)})
 
 
-def print_happening(happening: Status | Event | Vanished | Gap | Missed) -> None:
+def print_item(item: Status | Event | Vanished | Gap | Missed) -> None:
     """Print an item of the stream in the same format as the Java and C++ examples."""
-    match happening:
+    match item:
         case Status(body, facts, t):
             known = {"facts": facts and asdict(facts), "t": t}
             print_line({"status": header_of(body), "body": body_as_dict(body), **known})
@@ -62,9 +62,9 @@ async def follow(port: int, file: Path | None) -> None:
     async with connect(port=port, cursor=cursor) as stream:
         print_state(stream.cluster)
         save_cursor(stream, file)
-        async for happening in stream:
-            print_happening(happening)
-            if isinstance(happening, Event | Gap | Missed):
+        async for item in stream:
+            print_item(item)
+            if isinstance(item, Event | Gap | Missed):
                 save_cursor(stream, file)
 
 

@@ -19,7 +19,7 @@ SUMMARIES = {
         "Return the state of the cluster, with the same keys as a `supvisors` event."
     ),
     "get_plans": "Return the plans (sequences of starts and stops) that the master is executing.",
-    "get_board": "Return the master, ongoing work, operator requests, conflicts and warnings.",
+    "get_summary": "Return the master, ongoing work, operator requests, conflicts and warnings.",
     "get_history": "Return the history of host states, elections, plans, conflicts and commands.",
     "conciliate": (
         "Resolve all conflicts, in which a process runs on more hosts than its rules allow."
@@ -151,7 +151,7 @@ RESULTS = {
     "get_conflicts": "The statuses of the processes.",
     "get_plans": "The plans.",
     "get_warnings": "The warning messages.",
-    "get_board": "Master, plans, intents, conflicts and warnings.",
+    "get_summary": "Master, plans, intents, conflicts and warnings.",
     "get_availability": "The durations, in total and for each period of 30 minutes.",
     "get_history": "The history entries, oldest first.",
     "invite": "The invitation. Keep it secret.",

@@ -24,7 +24,7 @@ _RULE = {"managed": True, "start_sequence": 1, "wait_exit": False}
 #: By default, every group is an application with a start sequence.
 _USUAL_ANSWERS: dict[str, Answer] = {
     "get_plans": [],
-    "get_board": {"address": "alpha"},
+    "get_summary": {"address": "alpha"},
     "get_process_facts": [],
     "get_process_info": [_DB, _FRONT],
     "get_process_rules": [_DB | _RULE, _FRONT | _RULE],

@@ -397,7 +397,7 @@ def test_json_output_describes_an_error_in_the_rules_file(tmp_path: Path) -> Non
         "option": "application",
         "value": "",
         "problem": "the name or pattern attribute is missing",
-        "cure": 'Use this form: <application name="…">',
+        "hint": 'Use this form: <application name="…">',
         "section": "",
     }
 
@@ -504,7 +504,7 @@ def test_json_output_lists_errors_with_their_location_and_fix(tmp_path: Path) ->
             "option": "event_port",
             "value": "sixty",
             "problem": "not a whole number",
-            "cure": "Use a port from 1 to 65535, for example: event_port = 65002",
+            "hint": "Use a port from 1 to 65535, for example: event_port = 65002",
             "section": "supvisors",
         }
     ]

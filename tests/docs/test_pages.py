@@ -108,7 +108,7 @@ def test_documented_python_example_receives_events(
             [sys.executable, "-u", str(script)],
             stdout=out,
             stderr=out,
-            env={**os.environ, "SITE": str(host.directory)},
+            env={**os.environ, "CONF_DIR": str(host.directory)},
         )
     try:
 

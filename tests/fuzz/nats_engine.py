@@ -45,7 +45,7 @@ HEADERS: Final = [
 CLAIMS: Final = [b'{"boot":"b2","host":"h","age_ms":0}']
 LEASES: Final = [b'{"holder":"beta","boot":"b1","token":3}']
 RELAYED: Final = [
-    b'{"type":"follow","session":"s","number":1,"board":true}',
+    b'{"type":"follow","session":"s","number":1,"wants_summary":true}',
     b'{"type":"recall","address":"m","boot":"b1","after":3}',
     b'{"type":"replay","after":["j",4],"since_ms":0}',
     b'{"type":"command","method":"get_status","params":["a",1,true],"by":"ann","heard_ms":5}',

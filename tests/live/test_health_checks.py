@@ -232,7 +232,7 @@ def test_the_path_query_and_headers_of_a_request_are_not_published(shop: Shop) -
     published = {
         "fault": failed.value.faultString,
         "events": shop.hosts.received["alpha"].messages,
-        "status": (rpc.get_status(), rpc.get_board(), rpc.get_history(3600)),
+        "status": (rpc.get_status(), rpc.get_summary(), rpc.get_history(3600)),
         "why": (rpc.why("shop:token"), rpc.why_application("shop")),
         "facts": rpc.get_process_facts("shop:token"),
         "rules": rpc.get_process_rules("shop:token"),

@@ -37,7 +37,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 # --- queries -------------------------------------------------------------------------------
 
 INFORMS: Final = [
-    (Call("get_api_version", (), "supervisorctl sversion"), "1"),
+    (Call("get_api_version", (), "supervisorctl sversion"), "2"),
     (Call("get_supvisors_state", (), "status --json"), "OPERATION"),
     (Call("get_master_address", (), "supervisorctl smaster"), "alpha"),
     (Call("get_strategies", (), "supervisorctl sstrategies"), "LESS_LOADED"),
@@ -66,7 +66,7 @@ INFORMS: Final = [
     ),
     (Call("plan_start", (IDLE, "CONFIG"), f"what-if start {IDLE}"), "alpha"),
     (Call("plan_stop", ("app:base",), "what-if stop app:base"), "alpha"),
-    (Call("plan_start_all", (), "what-if start --all --json"), "orders"),
+    (Call("plan_start_all", (), "what-if start --all --json"), "steps"),
     (Call("plan_stop_all", (), "what-if stop --all"), "app:base"),
     (Call("plan_start_any", ("idle", "CONFIG"), "what-if start --any idle"), IDLE),
     (Call("plan_restart", ("app", "CONFIG"), "what-if restart app"), "app:base"),
@@ -291,7 +291,7 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: Cluster) -> None:
     tried_here = {call.method for call, _ in INFORMS} | {case.call.method for case in CONTROLS}
     # `restart` and `shutdown` are covered by tests/live/test_control_shutdown.py.
     in_tests_of_http = set(
-        "get_hooks test_hook open_session get_statistics_history get_warnings get_board".split()
+        "get_hooks test_hook open_session get_statistics_history get_warnings get_summary".split()
     )
     tried_here |= {"promote", "demote"}  # tests/live/test_director_changes.py
     tried_here |= {"replace_address"}  # tests/live/test_clones.py

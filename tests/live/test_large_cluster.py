@@ -13,7 +13,9 @@ from tests.live.members import PROCESSES
 
 
 @pytest.mark.parametrize(
-    "is_star", [False, pytest.param(True, marks=pytest.mark.long("live-long"))], ids=["hub", "star"]
+    "is_star",
+    [False, pytest.param(True, marks=pytest.mark.long("live-long"))],
+    ids=["nats", "star"],
 )
 def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star: bool) -> None:
     with launched(tmp_path / "site", Shape(23, is_star)) as cluster:

@@ -94,7 +94,7 @@ def star(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Star]:
 
 def test_all_applications_stop_and_start_in_sequence(star: Star) -> None:
     hosts = star.hosts
-    orders = json.loads(star.run("what-if stop --all --json"))["orders"]
+    orders = json.loads(star.run("what-if stop --all --json"))["steps"]
     assert [(o["step"], o["namespec"]) for o in orders[:2]] == [(1, "front:web"), (2, "store:db")]
 
     since = now()
@@ -111,7 +111,7 @@ def test_all_applications_stop_and_start_in_sequence(star: Star) -> None:
 
 
 def test_an_application_starts_on_the_member_that_asked_for_it(star: Star) -> None:
-    (order,) = json.loads(star.run("what-if start console --here --json"))["orders"]
+    (order,) = json.loads(star.run("what-if start console --here --json"))["steps"]
     assert order["address"] == "desk"
     assert json.loads(star.run("start console --here --json"))["command"] == "start_application"
     assert copies(star.hosts, "console:screen") == ["desk"]

@@ -139,11 +139,11 @@ def test_status_and_clients_of_a_member_show_the_whole_cluster(
     with http.stream() as messages:
         first = json.dumps(next(each for each in messages if "far" in str(each)))
     assert all(name in first for name in hosts.names)
-    board = http.get("board").json
-    assert (board["address"], board["master"]) == ("desk", shown["master"])
+    summary = http.get("summary").json
+    assert (summary["address"], summary["master"]) == ("desk", shown["master"])
 
     def health() -> set[tuple[str, str]]:
-        bodies = [http.get("board").json, *map(hosts.status, hosts.names)]
+        bodies = [http.get("summary").json, *map(hosts.status, hosts.names)]
         return {(each["cluster_health"], each["application_health"]["shop"]) for each in bodies}
 
     wait_for(lambda: health() == {("Healthy", "Healthy")}, hosts.logs)

@@ -158,7 +158,7 @@ def test_per_host_actions_work_through_the_python_client(hosts: Cluster, beta: H
         async with Commands(beta.alice.url, token=beta.alice.token) as client:
             if action == "move":
                 preview = await client.plan_on_host(name, action, host)
-                assert preview["orders"][-1]["address"] == host
+                assert preview["steps"][-1]["address"] == host
             await getattr(client, METHODS[action])(name, host)
 
     check_every_action(hosts, lambda *params: asyncio.run(call(*params)))

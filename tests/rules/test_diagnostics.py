@@ -17,7 +17,7 @@ PROGRAM_ELEMENTS = (
     "expected_loading, loading, starting_failure_strategy, running_failure_strategy, "
     "restart_limit, extra_args, self_fence, memory_limit, requires, reference, readiness, liveness"
 )
-ADDRESSES_CURE = (
+ADDRESSES_HINT = (
     "Use hosts, aliases or @labels separated by commas, or * for all hosts; add either # or @ to "
     "select one of them by index, for example: <addresses>alpha, beta</addresses>."
 )
@@ -38,18 +38,18 @@ INVALID_RULES = {
         "<starting_strategy>LESS_LOADED</starting_strategy>."
     ],
     in_program("<addresses>, ,</addresses>"): [
-        f"4: {PROGRAM}, addresses = ', ,': the list has no entry. {ADDRESSES_CURE}"
+        f"4: {PROGRAM}, addresses = ', ,': the list has no entry. {ADDRESSES_HINT}"
     ],
     in_program("<addresses>#, alpha, @</addresses>"): [
         f"4: {PROGRAM}, addresses = '#, alpha, @': # and @ cannot be used in the same list. "
-        f"{ADDRESSES_CURE}"
+        f"{ADDRESSES_HINT}"
     ],
     in_program("<addresses>alpha*</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha*': * and # cannot be part of a name. {ADDRESSES_CURE}"
+        f"4: {PROGRAM}, addresses = 'alpha*': * and # cannot be part of a name. {ADDRESSES_HINT}"
     ],
     in_program("<addresses>alpha beta</addresses>"): [
         f"4: {PROGRAM}, addresses = 'alpha beta': a comma is missing between two names. "
-        f"{ADDRESSES_CURE}"
+        f"{ADDRESSES_HINT}"
     ],
     # names
     in_program("<addresses>alpha, north, gama</addresses>"): [

@@ -136,7 +136,7 @@ class Cluster(World):
         found = handlers.perform(_context(self.agent()), "plan_on_host", (namespec, action, host))
         assert isinstance(found, handlers.Computation)
         body: Any = found.work()
-        return [f"{each['verb']} {each['namespec']} {each['address']}" for each in body["orders"]]
+        return [f"{each['verb']} {each['namespec']} {each['address']}" for each in body["steps"]]
 
     def pids(self, namespec: str, state: ProcessState = ProcessState.RUNNING) -> dict[str, int]:
         """Return the pid of each copy that supervisord has in a state, by host."""

@@ -86,7 +86,7 @@ def test_a_start_matches_its_dry_run_and_records_the_caller_on_every_host(
         b"(alice by http)" in http_cluster.hosts["beta"].alice.get("processes/shop:web/facts").body
     )
     gamma.alice.get("plans/start/shop").assert_error(409, "is already running")
-    assert gamma.alice.get("plans/drain/beta").json["orders"][-1]["address"] == "gamma"
+    assert gamma.alice.get("plans/drain/beta").json["steps"][-1]["address"] == "gamma"
 
 
 def test_tails_follow_several_programs_of_other_hosts(
@@ -164,8 +164,8 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     with caller.stream(f"processes/shop:db/output?follow=1&address={master}") as tail:
         http_cluster.cluster.kill_host(master)
         assert master in until(tail, "problem")[-1]["data"]["detail"]
-    assert len(planned["orders"]) == (master != "gamma")
-    for order in planned["orders"]:
+    assert len(planned["steps"]) == (master != "gamma")
+    for order in planned["steps"]:
         wait_copies(http_cluster.cluster, order["namespec"], [order["address"]], *others)
     lost = {"kind": "process", "who": "supvisors:supvisors", "why": f"lost with {master}"}
     wait_for(
@@ -174,7 +174,7 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
             for each in caller.get(f"history?state=FATAL&address={master}").json["items"]
         )
     )
-    assert caller.get("history?state=RUNNING&header=happening").json["items"] == []
+    assert caller.get("history?state=RUNNING&header=history").json["items"] == []
     http_cluster.server.wait("/hosts")
     for name in others:
         wait_for(
@@ -192,7 +192,7 @@ def check_health_after_loss(hosts: list[Host], lost: str) -> None:
     def is_shown(cluster: str, shop: str) -> bool:
         for host in hosts:
             status = json.loads(run("status", "--json", "-c", host.supervisord.conf).stdout)
-            for body in (status, host.alice.get("board").json):
+            for body in (status, host.alice.get("summary").json):
                 if (body["cluster_health"], body["application_health"]["shop"]) != (cluster, shop):
                     return False
             if not (
@@ -205,7 +205,9 @@ def check_health_after_loss(hosts: list[Host], lost: str) -> None:
     wait_for(lambda: is_shown("Degraded", "Healthy"))
     text = run("status", "-c", hosts[0].supervisord.conf).stdout
     assert text.startswith("Supvisors  Degraded  OPERATION")
-    (problem,) = (p for p in hosts[0].alice.get("board").json["problems"] if p["cause"] != "other")
+    (problem,) = (
+        p for p in hosts[0].alice.get("summary").json["problems"] if p["cause"] != "other"
+    )
     assert problem["id"] == f"host_down:{lost}"
     assert [(each["command"], each["params"]) for each in problem["actions"]] == [
         ("absent", {"name": lost})

@@ -123,7 +123,7 @@ def test_wrong_methods_media_types_and_sizes_are_rejected(host: Host) -> None:
     host.alice.call("POST", path, b"{}", Content_Type="text/plain").assert_error(415)
     host.alice.post(path, b" " * 65_537).assert_error(413)
     host.alice.post(f"{path}?wait=false").assert_error(422, "'wait'")
-    host.alice.get("happenings?seconds=1&seconds=2").assert_error(422, "'seconds'")
+    host.alice.get("cluster/history?seconds=1&seconds=2").assert_error(422, "'seconds'")
     with host.anonymous.connect() as sock:
         sock.sendall(POST + CHUNKED + b"10001\r\n" + b" " * 0x10001)
         assert sock.recv(12) == b"HTTP/1.1 413"

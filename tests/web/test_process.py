@@ -91,7 +91,7 @@ def test_the_server_returns_no_stale_data_while_the_agent_is_down(host: Host) ->
     with host.alice.stream("events?application=radio") as messages:
         next(messages)
         supervisor.stopProcess("supvisors")
-        until(messages, "board", agent=False)
+        until(messages, "summary", agent=False)
         for path in ("status", "events", "history", "/readyz"):
             answer = host.alice.get(path)
             answer.assert_error(503, "agent")

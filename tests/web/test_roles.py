@@ -37,7 +37,7 @@ def call(caller: Caller, method: str, path: str) -> Response:
     path = path.format(name=name, namespec="camera:camera", address="alpha")
     if method == "post":
         return caller.post(path)
-    query = "?seconds=600" if path.endswith("happenings") else ""
+    query = "?seconds=600" if path.endswith("cluster/history") else ""
     if "/plans/on-host/" in path:
         query = "?action=restart&address=alpha"
     if path.endswith("/plans/start-any"):
@@ -65,7 +65,9 @@ def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> No
         schema["additionalProperties"] = False
     routes = [(m, path, op) for path, ops in document["paths"].items() for m, op in ops.items()]
     assert len(routes) > 50
-    routes.sort(key=lambda route: (route[1].endswith("/shutdown"), "/site/" in route[1], route[0]))
+    routes.sort(
+        key=lambda route: (route[1].endswith("/shutdown"), "/cluster/" in route[1], route[0])
+    )
     for method, path, operation in routes:
         least = needed(method, operation["operationId"])
         pid = fresh.pid()
@@ -84,7 +86,7 @@ def test_every_route_enforces_its_role_and_matches_its_schema(fresh: Host) -> No
                 assert answer.status in (401, 429), path
             else:
                 answer.assert_error(403, f"requires the role {least}", f"has the role {role}")
-        if path.endswith("site/restart"):
+        if path.endswith("cluster/restart"):
             wait_for(lambda: not alive(pid))  # noqa: B023
             fresh.anonymous.wait_ready()
             fresh.supervisord.wait_ready()

@@ -32,7 +32,7 @@ def test_server_sent_events_have_the_documented_format(host: Host) -> None:
     assert form is not None
     snapshot = json.loads(form[1])
     lists = ["address", "application", "process", "health", "alarm"]
-    assert list(snapshot) == ["t", "supvisors", *lists, "board"]
+    assert list(snapshot) == ["t", "supvisors", *lists, "summary"]
     (radio,) = host.supervisord.rpc().supvisors.get_process_info("radio")
     assert radio in [each["body"] for each in snapshot["process"]]
 
@@ -45,7 +45,7 @@ def test_filters_apply_to_the_snapshot_and_to_changes(host: Host) -> None:
         host.cause_events()
         received = until(messages, "event", state=0)
     assert states(received) == [20, 0]
-    assert "camera" not in str([each for each in received if each["event"] != "board"])
+    assert "camera" not in str([each for each in received if each["event"] != "summary"])
 
 
 @pytest.mark.parametrize("killed", ["", "supvisors", HTTP_PROGRAM])
@@ -81,8 +81,8 @@ def test_stream_with_a_future_since_time_sends_no_earlier_event(host: Host) -> N
 
 
 def test_the_cluster_summary_includes_intents(host: Host) -> None:
-    with host.anonymous.stream("events?header=board") as messages:
-        assert next(messages)["data"]["board"]["intents"] == []
+    with host.anonymous.stream("events?header=summary") as messages:
+        assert next(messages)["data"]["summary"]["intents"] == []
         host.alice.post("processes/crash/disable")
         (intent,) = next(filter(None, (each["data"].get("intents") for each in messages)))
     assert (intent["name"], intent["wanted"]) == ("crash:crash", "disabled")
@@ -111,7 +111,7 @@ def test_history_pages_add_up_to_the_full_history(host: Host) -> None:
     path = f"history?since=1h&until={time.time_ns() // 1_000_000 - 1}"
     whole = host.anonymous.get(path).json
     assert whole["next"] is None
-    assert {each["event"] for each in whole["items"]} == {"event", "happening"}
+    assert {each["event"] for each in whole["items"]} == {"event", "history"}
     items: list[Any] = []
     link = f"{path}&limit=7"
     while link:

@@ -46,10 +46,10 @@ void save(const std::optional<Cursor>& cursor, const std::string& path) {
 }
 
 // Returns whether this notification can advance the cursor.
-bool moves_cursor(const Happening& happening) {
-    const auto* change = std::get_if<Change>(&happening);
-    return std::holds_alternative<Joined>(happening) || std::holds_alternative<Gap>(happening) ||
-           std::holds_alternative<Missed>(happening) || (change != nullptr && change->id);
+bool moves_cursor(const StreamItem& item) {
+    const auto* change = std::get_if<Change>(&item);
+    return std::holds_alternative<Joined>(item) || std::holds_alternative<Gap>(item) ||
+           std::holds_alternative<Missed>(item) || (change != nullptr && change->id);
 }
 
 void print(const Cluster& cluster) {
@@ -77,16 +77,16 @@ void follow(int port, const std::string& cursor_path) {
     wish.cursor = saved_cursor(cursor_path);
     SyncSubscriber subscriber(options, wish);
     while (interrupted == 0 && std::cout) {
-        const auto happening = subscriber.receive(std::chrono::milliseconds(500));
-        if (!happening) {
+        const auto item = subscriber.receive(std::chrono::milliseconds(500));
+        if (!item) {
             continue;
         }
-        std::cout << to_line(*happening) << '\n';
-        if (std::holds_alternative<Joined>(*happening)) {
+        std::cout << to_line(*item) << '\n';
+        if (std::holds_alternative<Joined>(*item)) {
             print(subscriber.cluster());
         }
         std::cout << std::flush;
-        if (moves_cursor(*happening)) {
+        if (moves_cursor(*item)) {
             save(subscriber.cursor(), cursor_path);
         }
     }

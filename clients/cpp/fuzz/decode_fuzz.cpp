@@ -72,7 +72,7 @@ void check_machine(const std::vector<std::string_view>& messages, std::size_t si
     }
     for (const Output& output : outputs) {
         if (const auto* change = std::get_if<Change>(&output)) {
-            require(!to_line(Happening{*change}).empty());
+            require(!to_line(StreamItem{*change}).empty());
         }
     }
     if (const auto cursor = machine.cursor()) {

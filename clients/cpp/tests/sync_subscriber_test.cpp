@@ -126,9 +126,9 @@ Options options_for(const Agent& agent) {
 }
 
 json next(SyncSubscriber& subscriber) {
-    const auto happening = subscriber.receive(sync_timeout);
-    REQUIRE(happening);
-    return json::parse(to_line(*happening));
+    const auto item = subscriber.receive(sync_timeout);
+    REQUIRE(item);
+    return json::parse(to_line(*item));
 }
 
 const json joined{{"joined", true}};

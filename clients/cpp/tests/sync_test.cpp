@@ -81,8 +81,8 @@ private:
         std::visit(overloaded{
                        [](const Subscribe&) {},
                        [](const Unsubscribe&) {},
-                       [&](const auto& happening) {
-                           CHECK(json::parse(to_line(Happening{happening})) == of_output(output));
+                       [&](const auto& item) {
+                           CHECK(json::parse(to_line(StreamItem{item})) == of_output(output));
                        },
                    },
                    output);

@@ -145,7 +145,7 @@ async def _check(conf: str, directory: str) -> DoneFrame:
 
 def _finding(reported: dict[str, Any]) -> FindingBody:
     """Convert a problem from `supvisors check --json` to a severity and a message with its hint."""
-    problem = msgspec.convert({**reported, "hint": reported["cure"]}, ConfigProblem)
+    problem = msgspec.convert(reported, ConfigProblem)
     return FindingBody(severity=reported["severity"], text=str(problem))
 
 

@@ -89,10 +89,10 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     copies: dict[str, Any] = {}
 
 
-class SummaryUpdate(msgspec.Struct, frozen=True, tag="board"):
+class SummaryUpdate(msgspec.Struct, frozen=True, tag="summary"):
     """Sends the HTTP server the cluster summary, on connection and whenever it changes."""
 
-    board: ClusterSummary
+    summary: ClusterSummary
     #: None while another process holds the port, which could publish false statuses there.
     event_port: int | None
 

@@ -432,7 +432,7 @@ class PlannedCommandBody(TypedDict):
 class DryRunBody(TypedDict):
     """The result of a dry run. `down` lists running processes that would no longer run anywhere."""
 
-    orders: list[PlannedCommandBody]
+    steps: list[PlannedCommandBody]
     down: list[str]
     problems: list[str]
     notes: list[str]

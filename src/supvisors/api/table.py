@@ -12,7 +12,7 @@ from supvisors.api import results
 from supvisors.api.roles import Role
 
 #: The API version. The major number increases when a command is changed or removed.
-API_VERSION: Final = "1.6"
+API_VERSION: Final = "2.0"
 PREFIX: Final = "/api/v1"
 #: Maximum number of bytes that one call reads from a log.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
@@ -186,10 +186,10 @@ _ROWS: Final = (
                 (), list[results.PlanBody]),
     CommandSpec("get_warnings", _WATCH, "GET /warnings",
                 "Return the current warnings.", (), list[str]),
-    CommandSpec("get_board", _WATCH, "GET /board",
+    CommandSpec("get_summary", _WATCH, "GET /summary",
                 "Return the master, start/stop plans, operator requests, conflicts and warnings.",
                 (), results.SummaryBody),
-    CommandSpec("get_history", _WATCH, "GET /happenings",
+    CommandSpec("get_history", _WATCH, "GET /cluster/history",
                 "Return the history of host states, elections, starts, stops and commands.",
                 (_SECONDS,), list[results.HistoryEntryBody]),
     CommandSpec("get_availability", _WATCH, "GET /applications/{name}/availability",
@@ -197,7 +197,7 @@ _ROWS: Final = (
                 (_APPLICATION,), results.AvailabilityBody),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
                 "Resolve all conflicts.", (_STRATEGY,), is_asynchronous=True),
-    CommandSpec("invite", _ADMIN, "POST /site/invite",
+    CommandSpec("invite", _ADMIN, "POST /cluster/invite",
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES, _INVITED), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
@@ -211,10 +211,10 @@ _ROWS: Final = (
                 "Restore a backup, keeping everything that is newer.",
                 (replace(_TEXT, help="The content of a backup file."), _DRY_RUN, _FORCE),
                 results.RestoreBody, takes_file=True, is_slow=True),
-    CommandSpec("restart", _ADMIN, "POST /site/restart",
+    CommandSpec("restart", _ADMIN, "POST /cluster/restart",
                 "Stop all applications in stop order, then restart every supervisord.",
                 is_asynchronous=True),
-    CommandSpec("shutdown", _ADMIN, "POST /site/shutdown",
+    CommandSpec("shutdown", _ADMIN, "POST /cluster/shutdown",
                 "Stop all applications in stop order, then shut down every supervisord.",
                 is_asynchronous=True),
     # --- addresses
@@ -256,7 +256,7 @@ _ROWS: Final = (
                 "Remove a host from the cluster.", (_ADDRESS,)),
     CommandSpec("replace_address", _ADMIN, "POST /addresses/{name}/replace",
                 "Let another machine take the name of a host that is dead.", (_ADDRESS,)),
-    CommandSpec("remove_addresses", _ADMIN, "POST /site/remove",
+    CommandSpec("remove_addresses", _ADMIN, "POST /cluster/remove",
                 "Remove several hosts, or none if one of them cannot be removed.",
                 (_ADDRESSES, _ONLY_DEAD)),
     CommandSpec("preview_removal", _WATCH, "GET /plans/remove",

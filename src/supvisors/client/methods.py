@@ -53,9 +53,9 @@ class CommandMethods:
         """Return the current warnings."""
         return cast(list[str], self._call("get_warnings"))
 
-    def get_board(self) -> results.SummaryBody:
+    def get_summary(self) -> results.SummaryBody:
         """Return the master, start/stop plans, operator requests, conflicts and warnings."""
-        return cast(results.SummaryBody, self._call("get_board"))
+        return cast(results.SummaryBody, self._call("get_summary"))
 
     def get_history(self, seconds: int) -> list[results.HistoryEntryBody]:
         """Return the history of host states, elections, starts, stops and commands."""
@@ -424,7 +424,7 @@ class AsyncCommandMethods:
     get_conflicts = _async(CommandMethods.get_conflicts)
     get_plans = _async(CommandMethods.get_plans)
     get_warnings = _async(CommandMethods.get_warnings)
-    get_board = _async(CommandMethods.get_board)
+    get_summary = _async(CommandMethods.get_summary)
     get_history = _async(CommandMethods.get_history)
     get_availability = _async(CommandMethods.get_availability)
     conciliate = _async(CommandMethods.conciliate)

@@ -332,7 +332,7 @@ class Topology(StrEnum):
     #: Directors connect to all agents, and members only to the directors.
     STAR = "star"
     #: NATS mode: the roles are those of a star, but each agent connects only to a NATS server.
-    NATS = "hub"
+    NATS = "nats"
 
 
 class ExtraArgs(StrEnum):

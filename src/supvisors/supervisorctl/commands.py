@@ -97,8 +97,8 @@ COMMANDS = {
         "Show the log of a process, starting at a byte offset.",
         "namespec where channel offset bytes file",
     ),
-    "sboard": Command(
-        "get_board", "Show the master, running starts and stops, conflicts and warnings."
+    "ssummary": Command(
+        "get_summary", "Show the master, running starts and stops, conflicts and warnings."
     ),
     "swarnings": Command("get_warnings", "Show the current warnings."),
     "splan_start": Command("plan_start", "Show what a start would do.", "target strategy"),

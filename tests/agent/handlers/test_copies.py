@@ -1,4 +1,4 @@
-"""The copies of each process in `get_status` and `get_board`."""
+"""The copies of each process in `get_status` and `get_summary`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
     text = f"<root>{application}{'' if rule is None else program}</application></root>"
     rules, _ = parse_rules(text.encode(), "rules.xml", ("alpha", "beta"))
     status: Any = perform(replace(context, rules=rules), "get_status", [])
-    summary: Any = perform(replace(context, rules=rules), "get_board", [])
+    summary: Any = perform(replace(context, rules=rules), "get_summary", [])
     present = sum(info.state in PRESENT_STATES for info in infos.values())
     usual = {"expected": present} if present and rule is not None else {}
     listed = summary["copies"].get("web:db", usual)
@@ -87,6 +87,6 @@ def test_summary_lists_only_the_processes_with_unusual_numbers() -> None:
     usual = [ProcessOnAddress("alpha", replace(RUNNING, name=f"p{n}")) for n in range(100)]
     starting = replace(RUNNING, state=ProcessState.STARTING)
     mixed = [ProcessOnAddress("alpha", RUNNING), ProcessOnAddress("beta", starting)]
-    summary: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_board", [])
+    summary: Any = perform(context_for(replace(VIEW, infos=(*mixed, *usual))), "get_summary", [])
     assert sorted(summary["copies"]) == ["web:db"]
     assert summary["copies"]["web:db"]["running"] == 1

@@ -135,7 +135,7 @@ export interface ClusterSummary {
 
 export interface Snapshot {
   supvisors: { statename: string } | null;
-  board: ClusterSummary;
+  summary: ClusterSummary;
   address: AddressBody[];
   application: ApplicationBody[];
   process: ProcessStatus[];
@@ -192,7 +192,7 @@ export interface Availability {
 }
 
 export interface DryRun {
-  orders: { step: number; verb: string; namespec: string; address: string }[];
+  steps: { step: number; verb: string; namespec: string; address: string }[];
   down: string[];
   problems: string[];
   notes: string[];
@@ -278,7 +278,7 @@ export type Params = Record<string, string | number | boolean>;
 interface Payloads {
   hello: Caller;
   snapshot: Snapshot;
-  board: ClusterSummary;
+  summary: ClusterSummary;
   supvisors: { body: { statename: string } };
   address: { t: number; body: AddressBody };
   application: { body: ApplicationBody };

@@ -3,7 +3,7 @@ import type { DryRun, Plan } from "../api/types";
 import { processes, revision } from "../state/cluster";
 import { formatList, formatNumber } from "../state/format";
 
-const ORDERS_MAX = 200;
+const STEPS_MAX = 200;
 
 export function Steps({ run }: { run: DryRun }) {
   return (
@@ -16,7 +16,7 @@ export function Steps({ run }: { run: DryRun }) {
       {run.down.length > 0 && (
         <p class="problem">Not running afterwards: {formatList(run.down, 20)}</p>
       )}
-      {run.orders.length ? (
+      {run.steps.length ? (
         <table>
           <thead>
             <tr>
@@ -27,7 +27,7 @@ export function Steps({ run }: { run: DryRun }) {
             </tr>
           </thead>
           <tbody>
-            {run.orders.slice(0, ORDERS_MAX).map(({ step, verb, namespec, address }) => (
+            {run.steps.slice(0, STEPS_MAX).map(({ step, verb, namespec, address }) => (
               <tr>
                 <td>{step}</td>
                 <td>{verb}</td>
@@ -40,9 +40,9 @@ export function Steps({ run }: { run: DryRun }) {
       ) : (
         <p>Nothing would be started or stopped.</p>
       )}
-      {run.orders.length > ORDERS_MAX && (
+      {run.steps.length > STEPS_MAX && (
         <p>
-          {formatNumber(run.orders.length - ORDERS_MAX)} more actions are not shown. Run{" "}
+          {formatNumber(run.steps.length - STEPS_MAX)} more actions are not shown. Run{" "}
           <code>supvisors what-if</code> to list them all.
         </p>
       )}

@@ -139,7 +139,7 @@ function applySnapshot(snapshot: Snapshot): void {
   health.replace([], String);
   snapshot.health.forEach(applyHealth);
   clusterState.value = snapshot.supvisors?.statename ?? "UNKNOWN";
-  applySummary(snapshot.board);
+  applySummary(snapshot.summary);
   settle();
 }
 
@@ -167,7 +167,7 @@ function applyMessage({ event, data }: Message): void {
     case "supvisors":
       clusterState.value = data.body.statename;
       break;
-    case "board":
+    case "summary":
       applySummary(data);
       break;
     case "removed":
@@ -205,7 +205,7 @@ export function mirrorCluster(): void {
       untracked(() =>
         applySnapshot({
           supvisors: null,
-          board: EMPTY_SUMMARY,
+          summary: EMPTY_SUMMARY,
           address: [],
           application: [],
           process: [],

@@ -26,6 +26,7 @@ from supvisors.agent.handlers.context import (
     Strategies,
 )
 from supvisors.api.table import API_VERSION, SPECS, XMLRPC_TYPES
+from supvisors.base.removed import removal_message
 
 __all__ = [
     "API_VERSION",
@@ -52,7 +53,7 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
         CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.
     """
     if name not in SPECS:
-        raise CommandRejectedError("UNKNOWN_METHOD", name)
+        raise CommandRejectedError("UNKNOWN_METHOD", removal_message("command", name) or name)
     expected = [each.kinds for each in SPECS[name].parameters]
     fits = len(params) == len(expected) and all(
         type(param) in kinds for param, kinds in zip(params, expected, strict=True)

@@ -199,7 +199,7 @@ def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterS
     )
 
 
-def get_board(context: CommandContext) -> object:
+def get_summary(context: CommandContext) -> object:
     """Return the master, ongoing work, conflicts and warnings, and this agent's event stream ID."""
     found = msgspec.to_builtins(cluster_summary(context.view, context.rules, context.stream))
     del found["agent"]

@@ -153,7 +153,7 @@ def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> DryRu
             f"the hosts have different rules; this prediction uses the rules of {view.local}"
         )
     return {
-        "orders": [
+        "steps": [
             {
                 "step": each.step,
                 "verb": each.action,

@@ -191,13 +191,13 @@ class MemberCommands:
 
     def _with_local_status(self, method: str, result: Any, director: str) -> object:
         """Add this host's own warnings, notes and identity to a director's status result."""
-        if method not in ("get_status", "get_warnings", "get_board"):
+        if method not in ("get_status", "get_warnings", "get_summary"):
             return result
         warnings, notes, cluster = self._local_status()
         if method == "get_warnings":
             return [*result, *warnings]
         result.update(with_member_warnings(result, warnings))
-        if method == "get_board":
+        if method == "get_summary":
             return {**result, "address": self._address, "stream": self._stream()}
         cluster = {**result["cluster"], **cluster, "through": director}
         return {**result, "notes": list(notes), "cluster": cluster}

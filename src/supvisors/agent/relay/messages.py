@@ -50,7 +50,7 @@ class Follow(msgspec.Struct, frozen=True, tag="follow"):
 
     session: Name
     number: Number
-    wants_summary: bool = msgspec.field(default=False, name="board")
+    wants_summary: bool = False
 
 
 class RecallEvents(msgspec.Struct, frozen=True, tag="recall"):
@@ -145,7 +145,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     )
     ends_snapshot: bool = False
     journal: tuple[str, int] | None = None
-    summary: ClusterSummary | None = msgspec.field(default=None, name="board")
+    summary: ClusterSummary | None = None
     is_partial: bool = False
     alarms: Raised = None
 

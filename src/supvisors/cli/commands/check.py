@@ -144,7 +144,7 @@ def findings_as_json(findings: Sequence[Finding]) -> list[dict[str, object]]:
             "option": finding.problem.option,
             "value": concealed(finding.problem.value),
             "problem": concealed(finding.problem.problem),
-            "cure": concealed(finding.problem.hint),
+            "hint": concealed(finding.problem.hint),
             "section": finding.problem.section,
         }
         for finding in findings

@@ -227,7 +227,7 @@ def _check_start(
     if not is_process(target):
         rules = [rule for rule in rules if rule["start_sequence"] > 0 and not rule["wait_exit"]]
     names = set(map(namespec_of, rules))
-    host = server.call_rpc(supervisord, "get_board")["address"] if here else address or ""
+    host = server.call_rpc(supervisord, "get_summary")["address"] if here else address or ""
     facts = await_running(supervisord, namespec, names, host=host, wait=wait, is_started=is_started)
     if not host and not any(rule["managed"] for rule in rules):
         _note_idle_hosts(name, facts)

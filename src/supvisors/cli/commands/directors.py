@@ -46,7 +46,7 @@ def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     if before["host"] == address:
         _wait_for_own_restart(supervisord, address)
     print_result("demote", done, f"{address} is now a member", as_json)
-    if before.get("topology") == "hub" and not as_json:
+    if before.get("topology") == "nats" and not as_json:
         print_error(
             f"the NATS user of {address} may still have the permissions of a director. Hint: "
             "generate the users with 'supvisors keys nats' on a director, and reload the servers"

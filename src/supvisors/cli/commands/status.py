@@ -343,7 +343,7 @@ def _describe_cluster(cluster: Body) -> str:
 
     In NATS mode, the line also names the holder of the master lease.
     """
-    uses_nats = cluster["topology"] == "hub"
+    uses_nats = cluster["topology"] == "nats"
     parts = [f"this host is a {cluster['role']} in {'NATS' if uses_nats else 'star'} mode"]
     parts += [f"status from {cluster['through']}"] if cluster["through"] else []
     if uses_nats:

@@ -189,12 +189,12 @@ def _dry_run(
     except CommandError as error:
         if ignored_fault is None or error.fault != ignored_fault:
             raise
-        return {"orders": [], "down": [], "problems": [], "notes": [str(error)]}
+        return {"steps": [], "down": [], "problems": [], "notes": [str(error)]}
     return found
 
 
 def _show(found: DryRunBody, as_json: bool) -> None:
-    rows = [(str(o["step"]), o["verb"], o["namespec"], o["address"]) for o in found["orders"]]
+    rows = [(str(o["step"]), o["verb"], o["namespec"], o["address"]) for o in found["steps"]]
     lines = [] if rows else ["nothing would be started or stopped"]
     lines += [f"not running afterwards: {', '.join(found['down'])}"] if found["down"] else []
     lines += [f"problem: {text}" for text in found["problems"]]

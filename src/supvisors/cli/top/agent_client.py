@@ -169,7 +169,7 @@ class AgentClient:
 
 
 def _fetch_summary(server: Server, stream: str) -> SummaryBody:
-    summary: SummaryBody = call_rpc(server, "get_board")
+    summary: SummaryBody = call_rpc(server, "get_summary")
     if summary["stream"] != stream:
         raise CommandError(_WRONG_AGENT)
     return summary

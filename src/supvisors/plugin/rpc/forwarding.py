@@ -15,6 +15,7 @@ from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
 from supvisors.base.plain_text import in_xml
+from supvisors.base.removed import removal_message
 from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.callers import caller_name, cross_site_problem
 from supvisors.plugin.rpc.responses import fault
@@ -163,6 +164,12 @@ class ForwardingNamespace:
     def __init__(self, calls: PendingCalls, access: RpcAccess) -> None:
         self._calls = calls
         self._access = access
+
+    def __getattr__(self, name: str) -> object:
+        """Reject a removed method with a fault that names its replacement."""
+        if message := removal_message("command", name):
+            raise fault(Faults.UNKNOWN_METHOD, message)
+        raise AttributeError(name)
 
     def _forward(
         self,

@@ -78,12 +78,12 @@ class SupvisorsRPCInterface(ForwardingNamespace):
         """
         return self._forward("get_warnings", (), required_role="watch")
 
-    def get_board(self) -> Any:
+    def get_summary(self) -> Any:
         """Return the master, ongoing work, operator requests, conflicts and warnings.
 
         @return struct result  Master, plans, intents, conflicts and warnings.
         """
-        return self._forward("get_board", (), required_role="watch")
+        return self._forward("get_summary", (), required_role="watch")
 
     def get_history(self, seconds: Any) -> Any:
         """Return the history of host states, elections, plans, conflicts and commands.

@@ -94,7 +94,7 @@ class Feed:
         elif self._port is None and update.event_port is not None:
             self._port = update.event_port
             self._link.connect(self._port)
-        self._update_summary(self.summary if update is None else update.board)
+        self._update_summary(self.summary if update is None else update.summary)
 
     def tick(self) -> None:
         """Detect a silent agent, and wake the readers so that they can check their timers."""
@@ -112,7 +112,7 @@ class Feed:
         While the agent is down, the message bypasses the clients' filters, so that all learn of it.
         """
         data = as_json({"t": now_ms(), **msgspec.structs.asdict(self.summary)})
-        return StreamMessage("board", data, Subject("board") if self.summary.agent else None)
+        return StreamMessage("summary", data, Subject("summary") if self.summary.agent else None)
 
     async def snapshot(self, stream_filter: StreamFilter) -> StreamMessage:
         """Return the current statuses. Snapshots are throttled to half of the CPU time."""
@@ -163,7 +163,7 @@ class Feed:
                 "t": now_ms(),
                 **found,
                 "supvisors": next(iter(found["supvisors"]), None),
-                "board": self.summary,
+                "summary": self.summary,
             }
         )
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from supvisors.base.removed import removal_message
 from supvisors.domain.model import (
     AddressState,
     AlarmState,
@@ -107,7 +108,7 @@ class ReaderRequest:
 
 
 def parse_request(
-    query: Query, own_keys: Collection[str], own_header: str = "board"
+    query: Query, own_keys: Collection[str], own_header: str = "summary"
 ) -> ReaderRequest:
     """Parse the query parameters of a stream request.
 
@@ -137,9 +138,8 @@ def check_known(what: str, given: Collection[str], known: Collection[str]) -> No
     """Raise `HttpError` if any value in `given` is not in `known`."""
     for word in given:
         if word not in known:
-            raise HttpError(
-                "BAD_REQUEST", f"unknown {what} '{word}'. Hint: use one of: {', '.join(known)}"
-            )
+            unknown = f"unknown {what} '{word}'. Hint: use one of: {', '.join(known)}"
+            raise HttpError("BAD_REQUEST", removal_message(what, word) or unknown)
 
 
 def single(query: Query, key: str) -> str:

@@ -64,7 +64,7 @@ class EventRoutes:
     async def history(self, request: Request) -> ASGIApp:
         query = query_of(request)
         now_ms = selection.now_ms()
-        selected = selection.parse_request(query, HISTORY_KEYS, "happening")
+        selected = selection.parse_request(query, HISTORY_KEYS, "history")
         since_ms = now_ms - HISTORY_SINCE_MS if selected.since_ms is None else selected.since_ms
         until_ms = selection.time_ms(query, "until")
         until_ms = now_ms if until_ms is None else until_ms
@@ -113,14 +113,14 @@ class EventRoutes:
     async def _history_entries(
         self, selected: StreamFilter, since_ms: int, until_ms: int
     ) -> list[_Entry]:
-        if not selected.wants("happening"):
+        if not selected.wants("history"):
             return []
         margin_s = 60  # the agent measures the age from when it receives the call
         found = await self._agent.query(
             "get_history", (selection.now_ms() - since_ms) // 1000 + margin_s
         )
         return [
-            (t_ms, {"event": "happening", "data": {"t": t_ms, **each}})
+            (t_ms, {"event": "history", "data": {"t": t_ms, **each}})
             for each in found
             if since_ms <= (t_ms := each.pop("date_ms")) <= until_ms
             and _matches_state(each, selected)

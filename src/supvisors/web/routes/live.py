@@ -39,7 +39,7 @@ UNSUPPORTED_DATA = 1003
 OWN_CODES = 4000
 #: The other keys that each action accepts. `by` is ignored, as the token identifies the caller.
 _ACTIONS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
-_STATUSES: Final = frozenset({*HEADERS, "board"}) - {"event"}
+_STATUSES: Final = frozenset({*HEADERS, "summary"}) - {"event"}
 
 
 class _BinaryFrameError(Exception):

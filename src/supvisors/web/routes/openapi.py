@@ -51,7 +51,7 @@ _TOPICS: Final = {
     "events": (
         "Events",
         "The event stream, past events and notification hooks.",
-        "events history happenings hooks",
+        "events history hooks",
     ),
     "server": (
         "Server",

@@ -81,7 +81,8 @@ struct Missed {
     std::int64_t last = 0;
 };
 
-using Happening = std::variant<Joined, Change, Vanished, Gap, Missed>;
+using StreamItem = std::variant<Joined, Change, Vanished, Gap, Missed>;
+using Happening [[deprecated("use StreamItem")]] = StreamItem;
 
 struct Subscribe {
     std::string topic;

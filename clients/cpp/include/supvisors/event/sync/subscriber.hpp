@@ -47,7 +47,7 @@ public:
     // Returns the next notification. The first is Joined, after which `cluster` is complete.
     // Returns std::nullopt after `timeout`, or when a signal interrupts the wait. A timeout of 0
     // does not wait, and a negative one waits indefinitely.
-    [[nodiscard]] std::optional<Happening> receive(std::chrono::milliseconds timeout) {
+    [[nodiscard]] std::optional<StreamItem> receive(std::chrono::milliseconds timeout) {
         const auto deadline = detail::deadline_after(timeout);
         while (waiting_.empty()) {
             settle();
@@ -55,7 +55,7 @@ public:
                 return std::nullopt;
             }
         }
-        Happening next = std::move(waiting_.front());
+        StreamItem next = std::move(waiting_.front());
         waiting_.pop_front();
         if (const auto* change = std::get_if<Change>(&next); change != nullptr && change->id) {
             watermarks_.add(*change->id);
@@ -143,7 +143,7 @@ private:
             std::visit(overloaded{
                            [&](Subscribe& wanted) { connection_.subscribe(wanted.topic); },
                            [&](Unsubscribe& done) { connection_.unsubscribe(done.topic); },
-                           [&](auto& happening) { waiting_.emplace_back(std::move(happening)); },
+                           [&](auto& item) { waiting_.emplace_back(std::move(item)); },
                        },
                        output);
         }
@@ -153,7 +153,7 @@ private:
     std::unique_ptr<Synchroniser> machine_;
     detail::HighWatermarks watermarks_;         // covers only what receive has returned
     detail::JournalPosition journal_position_;  // the same
-    std::deque<Happening> waiting_;
+    std::deque<StreamItem> waiting_;
     RefusedHandler handler_;
     std::uint64_t refused_ = 0;
 };

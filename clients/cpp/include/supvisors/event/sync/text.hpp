@@ -54,7 +54,7 @@ namespace supvisors::event {
 // Returns one JSON object without a newline: {"joined": true}, {"status": header, "body": …,
 // "facts": …, "t": …}, {"event": body, "id": …, "facts": …, "t": …}, {"removed": …}, {"gap": […]}
 // or {"missed": …}.
-[[nodiscard]] inline std::string to_line(const Happening& happening) {
+[[nodiscard]] inline std::string to_line(const StreamItem& item) {
     return std::visit(
         overloaded{
             [](const Joined&) { return std::string(R"({"joined": true})"); },
@@ -78,7 +78,7 @@ namespace supvisors::event {
                        ", \"last\": " + detail::json_of(missed.last) + "}}";
             },
         },
-        happening);
+        item);
 }
 
 }  // namespace supvisors::event
