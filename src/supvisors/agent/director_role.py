@@ -1,4 +1,4 @@
-"""Checks that a host can be promoted to director, a host that may be elected master.
+"""Checks that a host can be promoted to director.
 
 It also provides the other hosts' public keys, which a new director needs.
 """
@@ -18,7 +18,7 @@ from supvisors.system.log import Log
 
 
 async def check_director(settings: Settings, host_count: int, log: Log) -> str:
-    """Check that this host can become a master candidate (director); return its public key or ''.
+    """Check that this host can become a director; return its public key or ''.
 
     Raises:
         StartupError: it lacks a writable `state_dir`, enough file descriptors or NATS permissions.

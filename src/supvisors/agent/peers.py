@@ -144,7 +144,7 @@ class PeerBus:
                 self.engine.lease(output)
 
     def change_directors(self, changed: DirectorsChanged) -> None:
-        """Connect to a new set of directors (master candidates), and accept their assignments."""
+        """Connect to a new set of directors, and accept their assignments."""
         self._bus.set_directors(changed.record.names)
         self.engine.update_roster(changed.added)
         self.liveness.update_hosts(changed.added)

@@ -105,7 +105,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
 def read_directors(
     settings: Settings, records: SavedRecords, log: Log
 ) -> tuple[Settings, DirectorRecord | None]:
-    """Load the saved list of directors (master candidates), which overrides the option.
+    """Load the saved list of directors, which overrides the option.
 
     Return the updated settings, and the saved record or None.
     """

@@ -492,12 +492,12 @@ class Core:
         return self._report.addresses()
 
     def directors(self) -> tuple[ReachableDirector, ...]:
-        """Return the hosts that may become master and whose heartbeats arrive on time."""
+        """Return the directors whose heartbeats arrive on time."""
         return self._report.directors()
 
     @property
     def director_names(self) -> tuple[str, ...]:
-        """The hosts that may become master, reachable or not; empty if every host may."""
+        """The directors, reachable or not; empty if every host is one."""
         return self._coordinator.directors.names
 
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:

@@ -233,7 +233,7 @@ class SelfReport:
         )
 
     def _for_member(self, had: HostSets) -> PeerSnapshot | None:
-        """Return the snapshot for a host that cannot become master (a member).
+        """Return the snapshot for a member.
 
         The result is None until this agent knows the member's processes.
 
@@ -366,7 +366,7 @@ class SelfReport:
         return tuple(a.status for a in self._addresses if a.status is not None)
 
     def directors(self) -> tuple[ReachableDirector, ...]:
-        """Return the hosts that may become master and whose heartbeats arrive on time."""
+        """Return the directors whose heartbeats arrive on time."""
         if self._coordinator.own_name.is_suspended or self._roster.has_left:
             return ()
         membership = self._membership

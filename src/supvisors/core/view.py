@@ -75,7 +75,7 @@ class PlanStatus:
 
 @dataclass(frozen=True, slots=True)
 class ReachableDirector:
-    """A reachable host that may become master, as described by its latest heartbeat.
+    """A reachable director, as described by its latest heartbeat.
 
     Attributes:
         sent_ms: when that heartbeat was sent, by the director's clock, in POSIX ms.

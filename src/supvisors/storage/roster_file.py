@@ -30,7 +30,7 @@ def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
 
 
 def saved_directors(settings: Settings) -> DirectorRecord | None:
-    """Return the saved list of the hosts that may become master, or None if it is unreadable.
+    """Return the saved list of the directors, or None if it is unreadable.
 
     The file is never modified, even if it is damaged.
     """

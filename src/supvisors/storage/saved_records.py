@@ -105,7 +105,7 @@ class SavedRecords:
         return self._plausible(self._roster.load())
 
     def load_directors(self, *, is_mesh: bool) -> DirectorRecord | None:
-        """Return the saved list of the hosts that may become master, or None if there is none.
+        """Return the saved list of the directors, or None if there is none.
 
         In the mesh topology the configuration decides, so a saved list is discarded.
         """

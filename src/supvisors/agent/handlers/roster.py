@@ -43,13 +43,13 @@ def replace_address(context: CommandContext, name: str) -> Deferred[bool]:
 
 
 def promote(context: CommandContext, name: str) -> Deferred[bool]:
-    """Promote a member host to director, so that it can become the master."""
+    """Promote a member host to director."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("promote", (name,)))
 
 
 def demote(context: CommandContext, name: str) -> Deferred[bool]:
-    """Demote a director (a master candidate) to a member, which cannot become the master."""
+    """Demote a director to a member."""
     lookup.check_address(context.addresses, name)
     return _send_to_master(context, Request("demote", (name,)))
 

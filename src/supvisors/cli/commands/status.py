@@ -339,7 +339,7 @@ def _uptime(duration_ms: int) -> str:
 
 
 def _describe_cluster(cluster: Body) -> str:
-    """Return a line with this host's role, its NATS server and the hosts that can be master.
+    """Return a line with this host's role, its NATS server and the directors.
 
     In NATS mode, the line also names the holder of the master lease.
     """

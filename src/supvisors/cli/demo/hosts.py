@@ -199,7 +199,7 @@ def _parent_directory() -> str:
 
 
 def directors_of(names: Sequence[str]) -> Sequence[str]:
-    """Return the demo hosts that can become master (the directors) in NATS mode."""
+    """Return the demo directors in NATS mode."""
     return names[: TRIO if len(names) >= TRIO else 1]
 
 

@@ -66,7 +66,7 @@ class Absences:
         self._store(())
 
     def expect(self, peers: AddressSet, wall_ns: int) -> None:
-        """Remove the absent mark from these members (hosts that cannot become master).
+        """Remove the absent mark from these members.
 
         Members do not receive the absence records, so they cannot remove their own mark.
         """

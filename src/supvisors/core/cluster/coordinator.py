@@ -236,8 +236,7 @@ class Coordinator:
     def _is_accepted(self) -> bool:
         """Whether the cluster still treats this host as one of its hosts.
 
-        That requires contact with a director (a host that can become master). A director also needs
-        a quorum.
+        That requires contact with a director. A director also needs a quorum.
 
         Other directors may have been removed together with this host, and they can even be a quorum
         after a forced recovery. Those that are rejected too therefore prove nothing.

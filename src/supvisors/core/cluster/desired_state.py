@@ -342,7 +342,7 @@ class DesiredStates:
         return written
 
     def for_member(self, member: Address) -> tuple[tuple[DesiredState, ...], tuple[Location, ...]]:
-        """Return the desired state to send to a member (a host that cannot become master).
+        """Return the desired state to send to a member.
 
         Returns:
             the records for the member and its programs, and the locations of those programs that

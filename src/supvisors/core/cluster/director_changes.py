@@ -34,7 +34,7 @@ NAMES_MAX: Final = 10
 
 
 class DirectorChanges:
-    """Changes which hosts can become master (the directors), and distributes the new list."""
+    """Changes the directors, and distributes the new list."""
 
     def __init__(
         self,
@@ -66,14 +66,14 @@ class DirectorChanges:
         self._is_forced = False
 
     def load(self, saved: DirectorRecord | None) -> None:
-        """Load the saved list of directors (hosts that can become master), if there is one."""
+        """Load the saved list of directors, if there is one."""
         if saved is not None:
             self._directors.adopt(saved)
             self._roster.stop_comparing_directors()
 
     @property
     def announced(self) -> DirectorRecord | None:
-        """The list of directors (hosts that can become master) to include in heartbeats.
+        """The list of directors to include in heartbeats.
 
         It is None unless a reachable peer has an older list.
         """
@@ -83,7 +83,7 @@ class DirectorChanges:
     # --- learning of a change --------------------------------------------------------------
 
     def advance(self, changed: AddressSet, *, is_tick: bool) -> None:
-        """Adopt a newer list of directors (hosts that can become master), if there is one.
+        """Adopt a newer list of directors, if there is one.
 
         The list comes from the replicated table or from a peer. Call this before the election.
 
@@ -104,7 +104,7 @@ class DirectorChanges:
         self._quorum.set_directors(directors.names)
 
     def adopt_from_unknown_host(self, record: DirectorRecord | None) -> None:
-        """Adopt a list of directors (hosts that can become master) from an unknown sender.
+        """Adopt a list of directors from an unknown sender.
 
         A host that is not a director has no other source if it has missed the replacement of all
         directors. This is safe because the NATS servers deliver only the heartbeats of directors to
@@ -114,7 +114,7 @@ class DirectorChanges:
             self._adopt(record)
 
     def handle_roster(self, response: SnapshotReceived) -> None:
-        """Complete this host's promotion to director (a host that can become master).
+        """Complete this host's promotion to director.
 
         Save the list of all hosts from a director's response, then adopt the new list of directors.
         """
@@ -160,7 +160,7 @@ class DirectorChanges:
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, True, None, query))
 
     def _is_trusted(self, peer: Address) -> bool:
-        """Return whether a peer may announce changes to the hosts that can become master.
+        """Return whether a peer may announce changes to the directors.
 
         The peer must be such a host itself, according to this agent or to the master lease.
         """
@@ -193,7 +193,7 @@ class DirectorChanges:
         self._is_forced = True
 
     def why_unfinished(self, ignored: str = "") -> str:
-        """Return why the last change to the hosts that can become master is incomplete, or ''.
+        """Return why the last change to the directors is incomplete, or ''.
 
         Args:
             ignored: a host not to wait for, so that a stuck host can still be demoted or removed.
@@ -224,7 +224,7 @@ class DirectorChanges:
         )
 
     def why_not(self, request: Request) -> str:
-        """Return why a host cannot gain or lose the right to become master now, or '' if it can."""
+        """Return why a host cannot be promoted or demoted now, or '' if it can."""
         (name,) = request.names
         address = self._addresses.get(name)
         if not self._directors.has_members:
@@ -238,7 +238,7 @@ class DirectorChanges:
         return self.why_busy(name) or check(address)
 
     def handle_request(self, request: Request) -> str:
-        """Grant or revoke a host's right to become master. Return an error text, or '' if done."""
+        """Promote or demote a host. Return an error text, or '' if done."""
         if why_not := self.why_not(request):
             return why_not
         (name,) = request.names

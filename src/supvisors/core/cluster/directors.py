@@ -46,7 +46,7 @@ class Standing(Enum):
 
 
 class Directors:
-    """Tracks which hosts are directors (can become master), and filters input from other hosts.
+    """Tracks which hosts are directors, and filters input from other hosts.
 
     The list comes from the `directors` option until a promotion or demotion overrides it.
 
@@ -82,18 +82,18 @@ class Directors:
         self.record: DirectorRecord | None = None
 
     def adopt(self, record: DirectorRecord) -> None:
-        """Replace the list of directors (hosts that can become master) with that of `record`."""
+        """Replace the list of directors with that of `record`."""
         self.record = record
         self.names = record.names
 
     @property
     def stamp(self) -> int:
-        """When the list of hosts that can become master last changed, in POSIX ns; 0 if never."""
+        """When the list of directors last changed, in POSIX ns; 0 if never."""
         return self.record.stamp if self.record is not None else 0
 
     @property
     def names_text(self) -> str:
-        """The hosts that can become master, separated by commas, or '' if every host can."""
+        """The directors, separated by commas, or '' if every host is one."""
         return ", ".join(self.names)
 
     @property
@@ -112,8 +112,8 @@ class Directors:
     def is_trusted(self, address: str) -> bool:
         """Return whether operators may send commands to the whole cluster from this host.
 
-        That is true of hosts that can become master and of those in the option `consoles`. A manual
-        start on such a host changes the desired state.
+        That is true of directors and of those in the option `consoles`. A manual start on such a
+        host changes the desired state.
         """
         return self.includes(address) or address in self.consoles
 
@@ -176,7 +176,7 @@ class Directors:
 
 
 def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
-    """Return whether a heartbeat has fields reserved for hosts that can become master.
+    """Return whether a heartbeat has fields reserved for directors.
 
     This check avoids the cost of copying every heartbeat in `_without_other_hosts`.
     """
@@ -194,7 +194,7 @@ def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
 
 
 def _without_other_hosts(address: str, heartbeat: Heartbeat) -> Heartbeat:
-    """Return a heartbeat without the fields reserved for hosts that can become master."""
+    """Return a heartbeat without the fields reserved for directors."""
     absences = tuple(each for each in heartbeat.absences if each.address == address)
     peers = replace(heartbeat.peers, silent="", unknown="") if heartbeat.peers is not None else None
     filtered = replace(heartbeat, leads=False, fences=(), away=(), unknown=(), ending=None)

@@ -196,7 +196,7 @@ class Enrolment:
     # --- changes of directors --------------------------------------------------------------
 
     def follow_directors(self, added: Sequence[RosterEntry]) -> None:
-        """Start tracking unknown hosts that were just made directors (eligible to be master).
+        """Start tracking unknown hosts that were just made directors.
 
         An agent that is not a director tracks only directors, so it also stops tracking the hosts
         that were demoted.
@@ -215,7 +215,7 @@ class Enrolment:
     def publish(self) -> None:
         """As the master, turn the option `address_list` into the replicated host list, once.
 
-        A host that is later made eligible to be master needs to fetch that list.
+        A host that is later promoted needs to fetch that list.
         """
         if not self._roster.has_changed:
             self._write(())
@@ -274,7 +274,7 @@ class Enrolment:
     def why_not_remove(self, name: str) -> str:
         """Return why a host cannot be removed from the cluster, or '' if it can.
 
-        The last host and the hosts listed as directors (eligible to be master) cannot be removed.
+        The last host and the hosts listed as directors cannot be removed.
         """
         if name in self._directors.core:
             fix = "first delete it from the 'core' option on all hosts"

@@ -148,8 +148,7 @@ class Leadership:
     ) -> None:
         """Make future elections use an epoch above any that a non-voting host has followed.
 
-        Those hosts reject a master with a lower epoch, and they may have outlived all directors
-        (hosts that can become master).
+        Those hosts reject a master with a lower epoch, and they may have outlived all directors.
 
         Each host's epoch is accepted only once, or the host could force a new epoch with every
         heartbeat. It is accepted again after the usable directors change, because only then can

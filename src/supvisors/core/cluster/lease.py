@@ -105,9 +105,8 @@ class Lease:
     def excludes_us(self) -> bool:
         """Whether the master lease has a list of eligible hosts that omits this host.
 
-        This host may then not take the lease. The list is ignored if the eligible hosts (directors)
-        have changed since it was written, or if the cluster has had later masters in another
-        topology.
+        This host may then not take the lease. The list is ignored if the directors have changed
+        since it was written, or if the cluster has had later masters in another topology.
         """
         seen = self.seen
         if seen is None or self._directors is None or self._is_forced or not seen.directors:

@@ -160,7 +160,7 @@ class Membership(Reachability):
 
     @property
     def is_fenced_out(self) -> bool:
-        """Whether a live host that can become master has excluded this host from the cluster."""
+        """Whether a live director has excluded this host from the cluster."""
         oldest_s = self._clock.now - self._limits.inactivity_s
         isolated = self._addresses.in_state(AddressState.ISOLATED) & self.directors
         return any(
@@ -200,7 +200,7 @@ class Membership(Reachability):
         self.needs_long_form -= peer.as_set
 
     def set_directors(self, directors: AddressSet) -> None:
-        """Set which hosts can currently become master, in the star topology or in NATS mode."""
+        """Set the directors, in the star topology or in NATS mode."""
         changed = (directors ^ self.directors) & self._addresses.others
         self.directors = directors
         self.observers = directors

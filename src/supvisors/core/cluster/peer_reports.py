@@ -49,7 +49,7 @@ def report_of(
 def member_report(
     sender: Address, heartbeat: Heartbeat, addresses: AddressTable, directors: AddressSet
 ) -> PeerReport:
-    """Return which directors (hosts that can become master) a heartbeat's sender cannot reach.
+    """Return which directors a heartbeat's sender cannot reach.
 
     This is used for heartbeats between a director and a host that is not one. A sending director is
     assumed to reach no other director.

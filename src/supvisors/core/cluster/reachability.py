@@ -169,7 +169,7 @@ class Reachability:
         return next(self._addresses.each(self._trusted_reporters(peer)), None)
 
     def runs_for_others(self, peer: Address) -> bool:
-        """Return whether a connected peer that can become master sees a host as RUNNING."""
+        """Return whether a connected director sees a host as RUNNING."""
         return bool((self._reporters(peer) & self.directors) - self._unlisted_at.of(peer))
 
     def is_fresh(self, peer: Address) -> bool:
@@ -179,7 +179,7 @@ class Reachability:
     def is_shared(self, peer: Address) -> bool:
         """Return whether at least two connected peers can reach a host, so that it counts as alive.
 
-        At least one of them must be a director (a host that can become master).
+        At least one of them must be a director.
         """
         reporters = self._reporters(peer)
         return len(reporters) > 1 and reporters.intersects(self.directors)

@@ -149,7 +149,7 @@ class Roster:
     def stop_comparing_directors(self) -> None:
         """Leave the option `directors` out of the configuration checksum that peers compare.
 
-        The option names the hosts that can become master, and a stored list now overrides it.
+        The option names the directors, and a stored list now overrides it.
         """
         if self._without_directors is not None:
             self._changed_digests = self._without_directors

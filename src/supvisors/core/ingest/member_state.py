@@ -32,7 +32,7 @@ _NO_TABLE: Final = SavedTable(is_lost=True)
 class MemberState:
     """Fetches the rules and the desired state of this host's programs from the master.
 
-    It is used on members, the hosts that cannot become master and have no assignment table.
+    It is used on members, which have no assignment table.
 
     Attributes:
         unmet_requires: see `PeerSnapshot`.

@@ -30,7 +30,7 @@ class _Waiting:
 
 
 class RoleChanges:
-    """Runs operators' requests to make a host eligible (promote) or ineligible to be master.
+    """Runs operators' requests to promote or demote a host.
 
     Args:
         send_to_master: sends a request to the master, and calls a function with the response.

@@ -419,7 +419,7 @@ class Location:
 class Checkpoint:
     """A saved position in another host's event journal, with the time at which it was reached.
 
-    Members (hosts that cannot become master) save these positions in their director's journal.
+    Members save these positions in their director's journal.
 
     Attributes:
         at_ms: that time by the member's clock, in POSIX ms.
@@ -433,8 +433,6 @@ class Checkpoint:
 @dataclass(frozen=True, slots=True)
 class LastKnown:
     """The cluster statuses that a host last saw before it lost contact with all directors.
-
-    Directors are the hosts that can become master.
 
     They are saved in `state_dir`, with the field names as keys.
 

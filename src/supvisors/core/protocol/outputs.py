@@ -156,7 +156,7 @@ class RosterChanged:
 
 @dataclass(frozen=True, slots=True)
 class DirectorsChanged:
-    """Save which hosts may become master, and restart the agent if this host's role changes.
+    """Save the directors, and restart the agent if this host's role changes.
 
     Attributes:
         added: the directors to which this agent has no link yet.

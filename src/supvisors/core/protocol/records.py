@@ -478,7 +478,7 @@ class VoterRecord:
 
 @dataclass(frozen=True, slots=True)
 class Director:
-    """A host that may become master, with the details that other hosts need to connect to it.
+    """A director, with the details that other hosts need to connect to it.
 
     Attributes:
         key: its public CURVE key when it was promoted; '' for a director of the option.
@@ -492,7 +492,7 @@ class Director:
 
 @dataclass(frozen=True, slots=True)
 class DirectorRecord:
-    """The stored list of the hosts that may become master, after a promotion or a demotion.
+    """The stored list of the directors, after a promotion or a demotion.
 
     It overrides the option `directors`.
 

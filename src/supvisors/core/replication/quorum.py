@@ -61,7 +61,7 @@ class Quorum:
             self._recount()
 
     def set_directors(self, names: Sequence[str]) -> None:
-        """Set the hosts that can become master (the directors), and recompute the quorum."""
+        """Set the directors, and recompute the quorum."""
         if names is not self._names:
             self._names = names
             self._recount()
