@@ -84,6 +84,8 @@ FACTS: list[dict[str, Any]] = [
         "restarts": 4,
         "decided": "",
         "wanted": "auto",
+        "health": "NONE",
+        "health_reason": "",
         "cause": "rule of web",
     },
     {
@@ -102,6 +104,8 @@ FACTS: list[dict[str, Any]] = [
         "restarts": 0,
         "decided": "",
         "wanted": "auto",
+        "health": "NONE",
+        "health_reason": "",
         "cause": "",
     },
 ]
@@ -232,7 +236,9 @@ def test_why_as_json_includes_the_facts_of_each_host(
 ) -> None:
     with serving(Stub(why=WHY, get_process_facts=FACTS), tmp_path) as conf:
         why("web:db", conf=conf, as_json=True)
-        assert json.loads(capsys.readouterr().out) == {**WHY, "facts": FACTS}
+    exited = FACTS[0] | {"signal": None}
+    running = FACTS[1] | {"signal": None, "exit_code": None, "run_time_ms": None}
+    assert json.loads(capsys.readouterr().out) == {**WHY, "facts": [exited, running]}
 
 
 def test_why_explains_a_program_that_supvisors_has_never_started(

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import time
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 
+from supvisors.api.results import RestoreBody
 from supvisors.base.plain_text import in_xml, printable
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
@@ -39,7 +40,7 @@ def backup(file: FileArgument, as_json: JsonOption = False, conf: ConfOption = N
     path = os.path.realpath(file)
     if os.path.exists(file) and not os.path.isfile(path):
         raise CommandError(f"{file} is not a regular file", "give the path of a file")
-    text = server.call(conf, "get_backup")
+    text = server.connect(conf).get_backup()
     try:
         write_file(path, f"{text}\n".encode())
     except OSError as error:
@@ -74,23 +75,23 @@ def restore(
     completed job. You can safely run it again.
     """
     text = _read(file)
-    supervisord = server.find_server(conf)
+    agent = server.connect(conf)
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not yes:
-        preview = server.call_rpc(supervisord, "restore_backup", text, True, force)
+        preview = agent.restore_backup(text, dry_run=True, force=force)
         print_result("restore_backup", preview, _describe(preview), as_json)
         if dry_run or not preview["changes"]:
             return
         ask_user("The cluster will be changed as shown.")
     deadline_s = time.monotonic() + timeout_s
-    result = server.call_rpc(supervisord, "restore_backup", text, False, force)
+    result = agent.restore_backup(text, force=force)
     if result["waiting_for"]:
         print_error(f"waiting for {all_hosts.names(result['waiting_for'])} to report")
     while result["waiting_for"] and time.monotonic() < deadline_s:
         time.sleep(POLL_S)
         earlier = result["changes"]
-        result = server.call_rpc(supervisord, "restore_backup", text, False, force)
+        result = agent.restore_backup(text, force=force)
         result["changes"] = list(dict.fromkeys([*earlier, *result["changes"]]))
     if result["waiting_for"]:
         raise CommandError(
@@ -116,7 +117,7 @@ def _read(file: str) -> str:
     return in_xml(data.decode(errors="replace"))  # the agent explains what is wrong with it
 
 
-def _describe(body: Any) -> str:
+def _describe(body: RestoreBody) -> str:
     created_at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(body["taken_ms"] / 1000))
     lines = [f"backup of {created_at}:"]
     lines += [f"  {change}" for change in body["changes"]] or ["  nothing to change"]

@@ -12,7 +12,6 @@ from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, send_command
 from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_involves
-from supvisors.cli.remote.targets import connected
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.client.supervisord import AgentClient
@@ -102,18 +101,18 @@ def conciliate(
             f"{strategy} is not a strategy. Hint: to resolve the conflict of one program, run "
             f"'supvisors conciliate --keep HOST {strategy}'"
         )
-    done = server.call(conf, "conciliate", strategy)
+    server.connect(conf).conciliate(strategy=strategy)
     text = "conflicts are being resolved: 'supvisors status --conflicts' lists those that remain"
-    print_result("conciliate", done, text, as_json)
+    print_result("conciliate", True, text, as_json)
 
 
 def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
     if not name:
         raise typer.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
-    with connected(conf, programs=[name], hosts=[host]) as supervisord:
-        params = [as_namespec(name), host]
-        plan_filter = partial(plan_involves, name)
-        send_command(
-            supervisord, "keep_copy", params, plan_filter=plan_filter, wait=True, as_json=as_json
-        )
+    agent = server.connect(conf)
+    params = [as_namespec(name), host]
+    plan_filter = partial(plan_involves, name)
+    send_command(
+        agent.server, "keep_copy", params, plan_filter=plan_filter, wait=True, as_json=as_json
+    )
     print_result("keep_copy", True, f"{name} is now running on {host} only", as_json)

@@ -32,7 +32,7 @@ def dump(conf: ConfOption = None) -> None:
     and the hosts' reports. It contains no keys, tokens, command lines or extra arguments. Attach it
     to a bug report, so that the decision can be reproduced.
     """
-    text = server.call(conf, "get_dump")
+    text = server.connect(conf).get_dump()
     with suppress_broken_pipe():
         print(text, end="")
 
@@ -65,6 +65,6 @@ def loglevel(
 
     The level applies until the agent restarts. To keep it, set loglevel in [supvisors].
     """
-    result = server.call(conf, "change_log_level", level, address)
+    server.connect(conf).change_log_level(level, address=address)
     text = f"the log level of {address or 'this host'} is {level.lower()}"
-    print_result("change_log_level", result, text, as_json)
+    print_result("change_log_level", True, text, as_json)

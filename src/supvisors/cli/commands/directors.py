@@ -11,7 +11,7 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient
 
 #: The agent responds within 50 s, even if a host fails during the change.
 TIMEOUT_S: Final = 60.0
@@ -27,9 +27,8 @@ def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     In NATS mode, first give the host the permissions of a director. Generate the users with
     'supvisors keys nats --director HOST', and reload the NATS servers.
     """
-    supervisord = server.find_server(conf)
-    done = server.call_rpc(supervisord, "promote", address, timeout_s=TIMEOUT_S)
-    print_result("promote", done, f"{address} is now a director", as_json)
+    server.connect(conf).with_timeout(TIMEOUT_S).promote(address)
+    print_result("promote", True, f"{address} is now a director", as_json)
 
 
 def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -40,25 +39,25 @@ def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
 
     In NATS mode, generate the users again afterwards, to revoke the permissions of a director.
     """
-    supervisord = server.find_server(conf)
-    before = server.call_rpc(supervisord, "get_status").get("cluster", {})
-    done = server.call_rpc(supervisord, "demote", address, timeout_s=TIMEOUT_S)
-    if before["host"] == address:
-        _wait_for_own_restart(supervisord, address)
-    print_result("demote", done, f"{address} is now a member", as_json)
-    if before.get("topology") == "nats" and not as_json:
+    agent = server.connect(conf)
+    before = agent.get_status().get("cluster")
+    agent.with_timeout(TIMEOUT_S).demote(address)
+    if before and before["host"] == address:
+        _wait_for_own_restart(agent, address)
+    print_result("demote", True, f"{address} is now a member", as_json)
+    if before and before["topology"] == "nats" and not as_json:
         print_error(
             f"the NATS user of {address} may still have the permissions of a director. Hint: "
             "generate the users with 'supvisors keys nats' on a director, and reload the servers"
         )
 
 
-def _wait_for_own_restart(supervisord: Server, address: str) -> None:
+def _wait_for_own_restart(agent: AgentClient, address: str) -> None:
     """Wait until this host's agent is back as a member, and the cluster has a master."""
     deadline_s = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline_s:
         try:
-            status = server.call_rpc(supervisord, "get_status")
+            status = agent.get_status()
         except CommandError:  # the agent is restarting
             pass
         else:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
-from supvisors.cli.remote.targets import connected
 from supvisors.cli.setup.conf_option import ConfOption
 
 
@@ -18,10 +17,9 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
 
     Run this command on any host except the one that you want to fence.
     """
-    with connected(conf, hosts=[address]) as supervisord:
-        done = server.call_rpc(supervisord, "fence", address)
+    server.connect(conf).fence(address)
     print_result(
-        "fence", done, f"{address} is fenced, until 'supvisors unfence {address}'", as_json
+        "fence", True, f"{address} is fenced, until 'supvisors unfence {address}'", as_json
     )
 
 
@@ -31,10 +29,9 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     Run this command on any host except the fenced one. If the two sides of a network partition have
     fenced each other, run it once on each side.
     """
-    with connected(conf, hosts=[address]) as supervisord:
-        done = server.call_rpc(supervisord, "unfence", address)
+    server.connect(conf).unfence(address)
     text = f"{address} is no longer fenced, and will rejoin with its next heartbeat"
-    print_result("unfence", done, text, as_json)
+    print_result("unfence", True, text, as_json)
 
 
 def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -48,10 +45,9 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     until you confirm with this command that it is meant to stay off. You can also use this command
     for a host that went down without a clean shutdown.
     """
-    with connected(conf, hosts=[address]) as supervisord:
-        done = server.call_rpc(supervisord, "absent", address)
+    server.connect(conf).absent(address)
     text = (
         f"{address} is marked as absent until it returns. It does not count for the quorum (the "
         "hosts needed to elect a master), unless that would leave fewer than three voting hosts"
     )
-    print_result("absent", done, text, as_json)
+    print_result("absent", True, text, as_json)

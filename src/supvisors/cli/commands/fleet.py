@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator
-from typing import Annotated, Any, Final
+from typing import Annotated, Final, TypeVar
 
 import typer
 
+from supvisors.api.results import CheckBody, RereadBody, VersionsBody
 from supvisors.base.plain_text import printable
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
@@ -22,6 +23,7 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import AgentClient
 
 OnlyArgument = Annotated[
     list[str] | None,
@@ -33,6 +35,7 @@ WithoutOption = Annotated[
     list[str] | None,
     typer.Option("--without", metavar="HOST", help="Skip the named host. Can be repeated."),
 ]
+_T = TypeVar("_T")
 _KINDS: Final = ("removed", "changed", "added")
 _TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")
 
@@ -78,9 +81,9 @@ def update(
     update. If you repeat the command, it continues with the remaining hosts only when the updated
     ones are healthy.
     """
-    supervisord = server.find_server(conf)
+    agent = server.connect(conf)
     responses = all_hosts.call_all_hosts(
-        supervisord, "reread_configuration", only or (), without or ()
+        agent, AgentClient.reread_configuration, only or (), without or ()
     )
     if dry_run:
         return _show(responses, as_json, _print_pending_changes)
@@ -101,7 +104,7 @@ def update(
                 f"Removed and changed groups will be stopped on {_host_count_text(len(pending))}."
             )
         for name, failure in update_in_batches(
-            supervisord,
+            agent,
             responses.results,
             at_a_time=rolling,
             timeout_s=timeout_s,
@@ -143,7 +146,7 @@ def versions(
     not enough.
     """
     responses = all_hosts.call_all_hosts(
-        server.find_server(conf), "get_versions", only or (), without or ()
+        server.connect(conf), AgentClient.get_versions, only or (), without or ()
     )
     return _show(responses, as_json, _print_versions)
 
@@ -159,15 +162,17 @@ def check(
     Each host checks its own configuration, without affecting the running programs. The exit status
     is 0 if all hosts respond and none reports an error.
     """
-    supervisord = server.find_server(conf)
+    agent = server.connect(conf)
     responses = all_hosts.call_all_hosts(
-        supervisord, "check_configuration", only or (), without or ()
+        agent, AgentClient.check_configuration, only or (), without or ()
     )
     status = _show(responses, as_json, _print_checks)
     return status if all(result["ok"] for result in responses.results.values()) else FAILURE
 
 
-def _show(responses: HostResponses, as_json: bool, show: Callable[[dict[str, Any]], None]) -> int:
+def _show(
+    responses: HostResponses[_T], as_json: bool, show: Callable[[dict[str, _T]], None]
+) -> int:
     if as_json:
         _print_json(responses.as_json())
     else:
@@ -182,34 +187,34 @@ def _print_json(body: dict[str, object]) -> None:
         print(json.dumps(body))
 
 
-def _print_pending_changes(results: dict[str, Any]) -> None:
+def _print_pending_changes(results: dict[str, RereadBody]) -> None:
     all_hosts.print_grouped({name: _change_lines(changes) for name, changes in results.items()})
 
 
-def _change_lines(changes: Any) -> Iterator[str]:
+def _change_lines(changes: RereadBody) -> Iterator[str]:
     lines = [f"{kind}: {', '.join(changes[kind])}" for kind in _KINDS if changes[kind]]
     yield from lines or ["no group to update"]
     yield from changes["notes"]
 
 
-def _print_checks(results: dict[str, Any]) -> None:
+def _print_checks(results: dict[str, CheckBody]) -> None:
     all_hosts.print_grouped({name: _check_lines(found) for name, found in results.items()})
 
 
-def _check_lines(found: Any) -> Iterator[str]:
+def _check_lines(found: CheckBody) -> Iterator[str]:
     for each in found["findings"]:
         yield f"{'error' if each['severity'] == 'fault' else each['severity']}: {each['text']}"
     if found["ok"]:
         yield "OK"
 
 
-def _print_versions(results: dict[str, Any]) -> None:
+def _print_versions(results: dict[str, VersionsBody]) -> None:
     groups = all_hosts.grouped({name: _version_cells(result) for name, result in results.items()})
     rows = [(*cells, all_hosts.names(hosts)) for cells, hosts in groups.items()]
     print_table(open_console(), _TITLES, rows, is_first=True)
 
 
-def _version_cells(result: Any) -> tuple[str, ...]:
+def _version_cells(result: VersionsBody) -> tuple[str, ...]:
     supervisord = result["supervisord"] or "?"
     installed = result["supervisor_package"]
     if installed not in ("", supervisord):

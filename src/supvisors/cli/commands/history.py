@@ -5,12 +5,13 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from datetime import datetime, timedelta
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
+from supvisors.api.results import HistoryEntryBody
 from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -46,10 +47,10 @@ def history(
     recurring is listed at most five times. To include every state change of programs, use
     'supvisors events --since 8h'.
     """
-    entries = server.call(conf, "get_history", _age_s(as_since(since)))
+    entries = server.connect(conf).get_history(_age_s(as_since(since)))
     found = _mentioning(names or (), entries)
     if names and not found:  # a name that is in the history need not exist any more
-        check_names(server.call(conf, "get_status"), either=names)
+        check_names(server.connect(conf).get_status(), either=names)
     with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))
@@ -60,7 +61,7 @@ def history(
             print(f"no history entries found (--since {since})")
 
 
-def _mentioning(names: Collection[str], entries: list[Any]) -> list[Any]:
+def _mentioning(names: Collection[str], entries: list[HistoryEntryBody]) -> list[HistoryEntryBody]:
     """Return the history entries whose text has one of `names`, or all if `names` is empty."""
     subjects = [as_namespec(name).removesuffix(":*") for name in names]
     return [
@@ -71,7 +72,7 @@ def _mentioning(names: Collection[str], entries: list[Any]) -> list[Any]:
     ]
 
 
-def line(entry: Mapping[str, Any]) -> str:
+def line(entry: HistoryEntryBody) -> str:
     """Format a history entry as one line, with its timestamp in the local time zone."""
     who = f"{entry['who']}: " if entry["who"] else ""
     why = f" ({entry['why']})" if entry["why"] else ""
@@ -97,9 +98,9 @@ class InterleavedHistory:
         about: Collection[str] = (),
     ) -> None:
         self._write = write
-        self._entries: deque[Mapping[str, Any]] = deque()
+        self._entries: deque[HistoryEntryBody] = deque()
         try:
-            self._entries += _mentioning(about, server.call(conf, "get_history", _age_s(since)))
+            self._entries += _mentioning(about, server.connect(conf).get_history(_age_s(since)))
         except CommandError as error:
             print_notice(
                 f"showing only process events, because the cluster history is unavailable: {error}"

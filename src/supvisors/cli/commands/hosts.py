@@ -5,15 +5,17 @@ To prevent accidents, restarting or shutting down the cluster requires a confirm
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import typer
 
 from supvisors.cli.commands import backup, directors, fleet, roster
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, send_command
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
-from supvisors.cli.remote.targets import connected
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.client.supervisord import AgentClient
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 for _subcommand in (
@@ -51,24 +53,23 @@ def drain(
     Supvisors places no programs on the host until you run 'supvisors undrain HOST', even after a
     restart.
     """
-    with connected(conf, hosts=[address]) as supervisord:
-        result = send_command(
-            supervisord,
-            "drain",
-            [address],
-            plan_filter=lambda _: True,
-            wait=not no_wait,
-            as_json=as_json,
-        )
+    agent = server.connect(conf)
+    result = send_command(
+        agent.server,
+        "drain",
+        [address],
+        plan_filter=lambda _: True,
+        wait=not no_wait,
+        as_json=as_json,
+    )
     done = f"{address} is drained, until 'supvisors undrain {address}'"
     print_result("drain", result, requested(f"drain of {address}") if no_wait else done, as_json)
 
 
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow programs to start on a drained host again."""
-    with connected(conf, hosts=[address]) as supervisord:
-        done = server.call_rpc(supervisord, "undrain", address)
-    print_result("undrain", done, f"{address} is no longer drained", as_json)
+    server.connect(conf).undrain(address)
+    print_result("undrain", True, f"{address} is no longer drained", as_json)
 
 
 @cluster.callback()
@@ -81,13 +82,13 @@ def _cluster(ctx: typer.Context) -> None:
 @cluster.command("restart")
 def restart(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Stop all programs in order, then restart supervisord on every host."""
-    _restart_or_shut_down("restart", "restarted", yes, as_json, conf)
+    _restart_or_shut_down(AgentClient.restart, "restarted", yes, as_json, conf)
 
 
 @cluster.command("shutdown")
 def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Stop all programs in order, then shut down supervisord on every host."""
-    _restart_or_shut_down("shutdown", "shut down", yes, as_json, conf)
+    _restart_or_shut_down(AgentClient.shutdown, "shut down", yes, as_json, conf)
 
 
 @cluster.command("recover")
@@ -103,9 +104,9 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
     In NATS mode, the command is needed only if all directors are lost. The hosts in this host's
     'directors' option then become the directors.
     """
-    supervisord = server.find_server(conf)
+    agent = server.connect(conf)
     if not yes:
-        hosts = server.call_rpc(supervisord, "get_all_addresses_info")
+        hosts = agent.get_all_addresses_info()
         missing = [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
         ask_user(
             f"The cluster will continue without {', '.join(missing)}. Recent changes may be lost, "
@@ -114,22 +115,23 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
             else "All hosts are running. If the cluster has no quorum, it will continue with the "
             "newest assignment table that it finds, and recent changes may be lost."
         )
-    result = server.call_rpc(supervisord, "recover_quorum")
+    agent.recover_quorum()
     text = "the reachable directors are taking over. Hint: see 'supvisors status'"
-    print_result("recover_quorum", result, text, as_json)
+    print_result("recover_quorum", True, text, as_json)
 
 
 def _restart_or_shut_down(
-    method: str, participle: str, yes: bool, as_json: bool, conf: str | None
+    method: Callable[[AgentClient], None],
+    participle: str,
+    yes: bool,
+    as_json: bool,
+    conf: str | None,
 ) -> None:
-    supervisord = server.find_server(conf)
+    agent = server.connect(conf)
     if not yes:
-        names = [
-            body["address_name"] for body in server.call_rpc(supervisord, "get_all_addresses_info")
-        ]
+        names = [body["address_name"] for body in agent.get_all_addresses_info()]
         hosts = ", ".join(names)
         ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
-    result = server.call_rpc(supervisord, method)
-    print_result(
-        method, result, f"all hosts are being {participle}. Hint: see 'supvisors status'", as_json
-    )
+    method(agent)
+    text = f"all hosts are being {participle}. Hint: see 'supvisors status'"
+    print_result(method.__name__, True, text, as_json)

@@ -10,7 +10,7 @@ import os
 import pwd
 import webbrowser
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 from urllib.parse import urlsplit
 
 import typer
@@ -49,7 +49,7 @@ def ui(
     The sign-in link can be used once and expires after a minute. No password is needed, because a
     user who can open supervisord's unix socket can already run every command.
     """
-    link = server.call(conf, "open_session", role.value, user_name())
+    link = server.connect(conf).open_session(role=role.value, user=user_name())
     print_result("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     if as_json or (has_screen and not no_browser and open_link(link)):
@@ -99,8 +99,8 @@ def _hooks(ctx: typer.Context) -> None:
 @hooks.command("list")
 def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """List the hooks with their delivery counts and their last error."""
-    found = server.call(conf, "get_hooks")
-    keys = ("target", "waiting", "sent", "failed", "dropped", "problem")
+    found = server.connect(conf).get_hooks()
+    keys: Final = ("target", "waiting", "sent", "failed", "dropped", "problem")
     rows = ((h["name"], ", ".join(h["on"]), *(str(h[key]) for key in keys)) for h in found)
     with suppress_broken_pipe():
         if as_json:
@@ -121,5 +121,5 @@ def try_hook(
     conf: ConfOption = None,
 ) -> None:
     """Send a test message through a hook, and report whether it was delivered."""
-    done = server.call_rpc(server.find_server(conf), "test_hook", name, timeout_s=WAIT_TIMEOUT_S)
-    print_result("test_hook", done, f"the hook {name} delivered a test message", as_json)
+    server.connect(conf).with_timeout(WAIT_TIMEOUT_S).test_hook(name)
+    print_result("test_hook", True, f"the hook {name} delivered a test message", as_json)

@@ -11,8 +11,9 @@ import os
 import time
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
+from supvisors.api.results import StatusBody
 from supvisors.bus.invitation import (
     Invitation,
     JoinRequest,
@@ -27,8 +28,8 @@ from supvisors.bus.zmq.invitation_port import (
     find_route,
     send_join_request,
 )
-from supvisors.cli.errors import print_notice
-from supvisors.cli.remote import activate, server
+from supvisors.cli.errors import print_error, print_notice
+from supvisors.cli.remote import activate
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import Web
 from supvisors.cli.setup.file_change import FileChange, content_of
@@ -40,6 +41,7 @@ from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import AgentClient
 from supvisors.config import AddressEntry, ConfigError, locate_in_files
 from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
@@ -332,7 +334,7 @@ def _warn_of_autostart(setup: HostSetup, files: list[str]) -> None:
 def _reload(planned: ParsedConf, pid: int, hosts: set[str]) -> None:
     """Reload supervisord, and wait until its agent reports `hosts` as running."""
 
-    def running(status: Any) -> list[str]:
+    def running(status: StatusBody) -> list[str]:
         return [e["address_name"] for e in status["addresses"] if e["statename"] == "RUNNING"]
 
     status = activate.reload_and_wait(planned, pid, lambda found: hosts <= set(running(found)))
@@ -420,13 +422,13 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
         CommandError: the request is rejected, and `force` is not set.
     """
     try:
-        supervisord = reading.client()
-        if len(server.call_rpc(supervisord, "get_all_addresses_info")) < 2:
+        agent = AgentClient(reading.client(), print_error)
+        if len(agent.get_all_addresses_info()) < 2:
             return False
     except CommandError:
         return False
     try:
-        server.call_rpc(supervisord, "remove_address", name)
+        agent.remove_address(name)
     except CommandError as error:
         if force:
             return False

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from rich.console import Console
 from rich.text import Text
 
 from supvisors.base.plain_text import printable
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.show.tables import Body, open_console, print_table
+from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
+
+if TYPE_CHECKING:
+    from supvisors.api.results import PlanBody
 
 #: Lists of names are wrapped at this width, because a plan can have hundreds of them.
 LINE_WIDTH: Final = 48
@@ -30,7 +33,7 @@ def show_plans(agent: AgentClient, as_json: bool) -> None:
             print("no starts or stops are in progress")
 
 
-def print_plans(console: Console, found: Sequence[Body], *, is_first: bool = False) -> None:
+def print_plans(console: Console, found: Sequence[PlanBody], *, is_first: bool = False) -> None:
     """Print a table of the start and stop sequences in progress, or nothing if there are none."""
     print_table(
         console,
@@ -61,7 +64,7 @@ def _wrap_names(names: Sequence[str]) -> Text:
     return Text("\n".join(lines))
 
 
-def plan_line(plan: Body) -> str:
+def plan_line(plan: PlanBody) -> str:
     """Summarize a start or stop sequence in one line, such as `starting web, db (3 waiting)`."""
     doing = "starting" if plan["verb"] == "start" else "stopping"
     names = ", ".join(plan["active"]) or plan["application_name"] or "…"

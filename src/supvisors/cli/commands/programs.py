@@ -5,7 +5,6 @@ from __future__ import annotations
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
-from supvisors.cli.remote.targets import connected
 from supvisors.cli.setup.conf_option import ConfOption
 
 
@@ -15,9 +14,8 @@ def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = N
     This undoes 'supvisors disable', but not 'supvisors stop'. If the program should be running, it
     starts again.
     """
-    with connected(conf, programs=[name]) as supervisord:
-        done = server.call_rpc(supervisord, "enable", as_namespec(name))
-    print_result("enable", done, f"{name} is enabled and can be started again", as_json)
+    server.connect(conf).enable(as_namespec(name))
+    print_result("enable", True, f"{name} is enabled and can be started again", as_json)
 
 
 def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -26,7 +24,6 @@ def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = 
     This applies to all hosts and lasts until you run 'supvisors enable', even after a restart. A
     program that is running keeps running; use 'supvisors stop' to stop it.
     """
-    with connected(conf, programs=[name]) as supervisord:
-        done = server.call_rpc(supervisord, "disable", as_namespec(name))
+    server.connect(conf).disable(as_namespec(name))
     text = f"{name} is disabled and cannot be started until 'supvisors enable {name}'"
-    print_result("disable", done, text, as_json)
+    print_result("disable", True, text, as_json)

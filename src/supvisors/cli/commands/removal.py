@@ -9,17 +9,17 @@ from datetime import timedelta
 
 import typer
 
+from supvisors.api.results import RemovalBody
 from supvisors.cli.errors import print_error, suppress_broken_pipe
-from supvisors.cli.remote import server
 from supvisors.cli.show.question import ask_user
 from supvisors.cli.show.streaming import as_duration
-from supvisors.cli.show.tables import Body, open_console, print_table
+from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient
 
 
 def remove_hosts(
-    supervisord: Server,
+    agent: AgentClient,
     names: Sequence[str],
     older_than: str | None,
     *,
@@ -29,7 +29,7 @@ def remove_hosts(
 ) -> None:
     """Remove the named hosts, or all dead hosts if none is named."""
     silent_s = _seconds(older_than)
-    hosts = server.call_rpc(supervisord, "preview_removal", ",".join(names))
+    hosts = agent.preview_removal(names=",".join(names))
     if not names:
         hosts = [host for host in hosts if _is_selected(host, silent_s)]
     if problem := next((host["problem"] for host in hosts if host["problem"]), ""):
@@ -48,7 +48,7 @@ def remove_hosts(
         # A script that names its hosts has already confirmed them.
         if not yes and (not names or (at_risk and sys.stdin.isatty())):
             ask_user(f"{', '.join(chosen)} will be removed from the cluster.")
-        server.call_rpc(supervisord, "remove_addresses", ",".join(chosen), not names)
+        agent.remove_addresses(",".join(chosen), only_dead=not names)
     with suppress_broken_pipe():
         if as_json:
             is_done = bool(chosen) and not dry_run
@@ -64,7 +64,7 @@ def _seconds(text: str | None) -> float:
     return duration.total_seconds()
 
 
-def _is_selected(host: Body, silent_s: float) -> bool:
+def _is_selected(host: RemovalBody, silent_s: float) -> bool:
     """Return whether `cluster remove --dead` should remove this host.
 
     The reason for skipping a host is printed, except for a dead host that has been silent for less
@@ -80,7 +80,7 @@ def _is_selected(host: Body, silent_s: float) -> bool:
     return not problem
 
 
-def _print_hosts(hosts: Sequence[Body]) -> None:
+def _print_hosts(hosts: Sequence[RemovalBody]) -> None:
     rows = (
         (
             host["address_name"],

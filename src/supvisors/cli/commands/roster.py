@@ -62,8 +62,8 @@ def add(
     """
     host, port = parse_host_port(place or None)
     key = sys.stdin.read().strip() if key == "-" else key
-    done = server.call(conf, "add_address", name, host, port, key)
-    print_result("add_address", done, f"{name} was added to the cluster", as_json)
+    server.connect(conf).add_address(name, host, port=port, key=key)
+    print_result("add_address", True, f"{name} was added to the cluster", as_json)
 
 
 def remove(
@@ -109,8 +109,8 @@ def remove(
         raise typer.BadParameter("give either the names of hosts or --dead")
     if older_than is not None and not dead:
         raise typer.BadParameter("--older-than requires --dead")
-    supervisord = server.find_server(conf)
-    remove_hosts(supervisord, names or [], older_than, dry_run=dry_run, yes=yes, as_json=as_json)
+    agent = server.connect(conf)
+    remove_hosts(agent, names or [], older_than, dry_run=dry_run, yes=yes, as_json=as_json)
 
 
 def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
@@ -121,8 +121,8 @@ def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     machine's supervisord responds. Make sure that the old machine is off and not merely cut off
     from the network, because its programs would otherwise run twice.
     """
-    done = server.call(conf, "replace_address", address)
-    print_result("replace_address", done, f"another machine may now join as {address}", as_json)
+    server.connect(conf).replace_address(address)
+    print_result("replace_address", True, f"another machine may now join as {address}", as_json)
 
 
 def invite(
@@ -152,7 +152,7 @@ def invite(
     Keep the invitation secret, because anyone who has it can add a host. It works only once, and
     it becomes invalid if the agent on this host restarts.
     """
-    line = server.call(conf, "invite", minutes, name)
+    line = server.connect(conf).invite(minutes=minutes, name=name)
     print(json.dumps({"command": "invite", "result": line}) if as_json else line)
     if not as_json and sys.stdout.isatty():
         print_error(

@@ -6,25 +6,30 @@ import contextlib
 import json
 import os
 from collections.abc import Mapping
-from typing import Annotated, Any, Final
+from typing import Annotated, Final, TypedDict
 
 import typer
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.api.results import NO_LIMIT
+from supvisors.api.results import (
+    NO_LIMIT,
+    NamedApplicationRule,
+    NamedProcessRule,
+    ProcessRuleBody,
+    StrategiesBody,
+)
 from supvisors.cli.commands.rules_apply import apply_rules, local_conf, read_valid
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_name, is_process
-from supvisors.cli.remote.targets import connected
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.section import settings_of
 from supvisors.cli.show.console import QUIET
-from supvisors.cli.show.tables import Body, open_console, print_table
-from supvisors.client.supervisord import Server
+from supvisors.cli.show.tables import open_console, print_table
+from supvisors.client.supervisord import AgentClient
 from supvisors.config import ConfigError
 from supvisors.rules import find_files
 
@@ -59,6 +64,12 @@ _APPLICATION_DEFAULTS: Final = {
 }
 
 
+class _Rules(TypedDict):
+    strategies: StrategiesBody
+    applications: list[NamedApplicationRule]
+    processes: list[NamedProcessRule]
+
+
 @rules.callback()
 def _rules(ctx: typer.Context) -> None:
     """Show, check or change the rules of applications."""
@@ -80,7 +91,7 @@ def reload_rules(as_json: JsonOption = False, conf: ConfOption = None) -> None:
             files = [] if settings.is_member else find_files(settings)
             if files and all(os.access(file, os.R_OK) for file in files):
                 read_valid(files, reading)
-    result = server.call(conf, "reload_rules")
+    result = server.connect(conf).reload_rules()
     print_result("reload_rules", result, str(result), as_json)
 
 
@@ -99,8 +110,8 @@ def show(
     conf: ConfOption = None,
 ) -> None:
     """Show the active rules, as loaded by the agent on this host."""
-    with connected(conf, programs=[name]) as supervisord:
-        found = _fetch_rules(supervisord, name)
+    agent = server.connect(conf)
+    found = _fetch_rules(agent, name)
     with suppress_broken_pipe():
         if as_json:
             print(json.dumps(found, indent=2))
@@ -113,25 +124,25 @@ def show(
                 show_strategies(console, found["strategies"])
 
 
-def _fetch_rules(supervisord: Server, name: str) -> dict[str, Any]:
+def _fetch_rules(agent: AgentClient, name: str) -> _Rules:
     """Fetch the configured strategies, and the rules for `name` or all managed applications."""
-    applications: list[Any] = []
-    processes: list[Any] = []
+    applications: list[NamedApplicationRule] = []
+    processes: list[NamedProcessRule] = []
     if is_process(name):
-        processes = server.call_rpc(supervisord, "get_process_rules", name)
+        processes = agent.get_process_rules(name)
     elif name:
-        applications = [server.call_rpc(supervisord, "get_application_rules", name)]
-        processes = server.call_rpc(supervisord, "get_process_rules", f"{name}:*")
+        applications = [agent.get_application_rules(name)]
+        processes = agent.get_process_rules(f"{name}:*")
     else:
-        bodies = server.call_rpc(supervisord, "get_all_applications_info")
+        bodies = agent.get_all_applications_info()
         names = [body["application_name"] for body in bodies]
-        every = [server.call_rpc(supervisord, "get_application_rules", each) for each in names]
+        every = [agent.get_application_rules(each) for each in names]
         applications = [each for each in every if each["managed"]]
-    strategies = server.call_rpc(supervisord, "get_strategies")
+    strategies = agent.get_strategies()
     return {"strategies": strategies, "applications": applications, "processes": processes}
 
 
-def show_rules(console: Console, found: Body) -> None:
+def show_rules(console: Console, found: _Rules) -> None:
     """Print tables of the start order, stop order and strategies of applications and processes."""
     print_table(
         console,
@@ -173,7 +184,7 @@ def show_rules(console: Console, found: Body) -> None:
     )
 
 
-def show_strategies(console: Console, found: Body) -> None:
+def show_strategies(console: Console, found: StrategiesBody) -> None:
     """Print the values of `starting_strategy`, `conciliation_strategy` and `auto_fence`."""
     is_set = found["conciliation_strategy_is_set"]
     print_table(
@@ -187,25 +198,27 @@ def show_strategies(console: Console, found: Body) -> None:
     )
 
 
-def _sequences(each: Body) -> tuple[str, str]:
+def _sequences(each: NamedApplicationRule | NamedProcessRule) -> tuple[str, str]:
     return str(each["start_sequence"]), str(each["stop_sequence"])
 
 
-def _failure_strategies(each: Body) -> tuple[str, str]:
+def _failure_strategies(each: NamedApplicationRule) -> tuple[str, str]:
     return each["starting_failure_strategy"], each["running_failure_strategy"]
 
 
-def _rule_cell(each: Body) -> Text | str:
+def _rule_cell(each: NamedProcessRule) -> Text | str:
     return _non_default_values(each) if each["managed"] else Text("not managed", QUIET)
 
 
-def describe_rule(rule: Body) -> str:
+def describe_rule(rule: ProcessRuleBody) -> str:
     """Format a process rule as one line: its start and stop sequences and non-default values."""
     sequences = f"start_sequence {rule['start_sequence']}, stop_sequence {rule['stop_sequence']}"
     return ", ".join(filter(None, (sequences, _non_default_values(rule))))
 
 
-def _non_default_values(rule: Body, defaults: Mapping[str, object] = _DEFAULTS) -> str:
+def _non_default_values(
+    rule: Mapping[str, object], defaults: Mapping[str, object] = _DEFAULTS
+) -> str:
     """Format the values of a rule that differ from the defaults."""
     parts = []
     for element, default in defaults.items():

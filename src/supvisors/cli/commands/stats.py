@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import Annotated, Any, Final
+from typing import Annotated, Final, TypedDict
 
 import typer
 from rich.filesize import decimal
 
-from supvisors.api.results import HostStatistics
+from supvisors.api.results import HostStatistics, ProcessStatistics
 from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -27,10 +27,17 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient
 
 HOSTS_AT_A_TIME: Final = 16
 _HOST_TITLES: Final = ("CPU", "MEMORY", "LOAD", "FULLEST DISK", "READ, WRITTEN", "RECEIVED, SENT")
+
+
+class _Usage(TypedDict, total=False):
+    host: HostStatistics
+    processes: list[ProcessStatistics]
+    history: list[HostStatistics]
+    error: str
 
 
 def stats(
@@ -50,23 +57,21 @@ def stats(
     child processes. CPU usage is a percentage of one processor for a program, and of all
     processors for a host.
     """
-    supervisord = server.find_server(conf)
-    hosts = _hosts(supervisord, names or [])
+    agent = server.connect(conf)
+    hosts = _hosts(agent, names or [])
 
     def is_selected(host: str, namespec: str) -> bool:
         return not names or host in names or any(matches_name(name, namespec) for name in names)
 
-    def measure(name: str) -> dict[str, Any]:
+    def measure(name: str) -> _Usage:
         try:
             if history:
-                return {
-                    "history": server.call_rpc(supervisord, "get_statistics_history", name)["host"]
-                }
+                return {"history": agent.get_statistics_history(name)["host"]}
             return {
-                "host": server.call_rpc(supervisord, "get_host_statistics", name),
+                "host": agent.get_host_statistics(name),
                 "processes": [
                     each
-                    for each in server.call_rpc(supervisord, "get_process_statistics", name)
+                    for each in agent.get_process_statistics(name)
                     if is_selected(name, each["namespec"])
                 ],
             }
@@ -88,15 +93,15 @@ def stats(
     return FAILURE if errors else SUCCESS
 
 
-def _hosts(supervisord: Server, names: list[str]) -> list[str]:
+def _hosts(agent: AgentClient, names: list[str]) -> list[str]:
     """Return the named hosts and those that run the named programs; by default, all RUNNING."""
-    known = server.call_rpc(supervisord, "get_all_addresses_info")
+    known = agent.get_all_addresses_info()
     if not names:
         return [body["address_name"] for body in known if body["statename"] == "RUNNING"]
     all_hosts = {body["address_name"] for body in known}
     hosts = [name for name in names if name in all_hosts]
     if programs := [name for name in names if name not in all_hosts]:
-        status = server.call_rpc(supervisord, "get_status")
+        status = agent.get_status()
         check_names(status, either=programs)
         for body in status["processes"]:
             if any(matches_name(name, namespec_of(body)) for name in programs):
@@ -104,7 +109,7 @@ def _hosts(supervisord: Server, names: list[str]) -> list[str]:
     return list(dict.fromkeys(hosts))
 
 
-def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
+def _print_tables(found: Mapping[str, _Usage]) -> None:
     console = open_console()
     history_rows = (
         (name, date_text(sample["date_ms"]), *_cells(sample))

@@ -130,10 +130,10 @@ def status(
         return SUCCESS
     if watched and (check or as_json):
         raise typer.BadParameter("--watch cannot be combined with --check or --json")
-    supervisord = server.find_server(conf)
+    agent = server.connect(conf)
 
     def fetch_status() -> Body:
-        found = server.call_rpc(supervisord, "get_status")
+        found = agent.get_status()
         return select(found, names or (), address or (), failed=failed)
 
     def draw(console: Console) -> None:

@@ -35,7 +35,7 @@ from supvisors.cli.remote.names import (
     namespec_of,
 )
 from supvisors.cli.remote.several import for_each
-from supvisors.cli.remote.targets import connected, expand
+from supvisors.cli.remote.targets import expand
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
 
@@ -46,8 +46,8 @@ _CHARACTER_BYTES_MAX: Final = 4
 POLL_S: Final = 0.25
 POLLS_PER_S_MAX: Final = 40
 
-#: Reads a chunk of a log. The arguments are the offset, the length and the ID of the log file.
-ReadChunk = Callable[[str, int, str], OutputBody]
+#: Reads a chunk of a log. The arguments are the offset and the ID of the log file.
+ReadChunk = Callable[[int, str], OutputBody]
 
 
 def tail(
@@ -105,13 +105,10 @@ def tail(
         raise typer.BadParameter("--lines cannot be combined with --bytes")
     size = length or (TAIL_BYTES if line_count is None else OUTPUT_BYTES_MAX)
     channel = "stderr" if of_stderr else "stdout"
-    hosts = [address] if address else []
+    agent = server.connect(conf)
 
     def show(namespec: str) -> None:
-        with connected(conf, programs=[namespec], hosts=hosts) as supervisord:
-            text = str(
-                server.call_rpc(supervisord, "tail_process", namespec, address, channel, size)
-            )
+        text = agent.tail_process(namespec, address=address, channel=channel, length=size)
         text = _last_lines(namespec, text, line_count)
         if as_json:
             print_result("tail_process", text, "", as_json)
@@ -123,21 +120,20 @@ def tail(
     namespecs: list[str] = []
 
     def add(name: str) -> None:
-        with connected(conf, programs=[name]) as supervisord:
-            namespecs.extend(expand(supervisord, name))
+        namespecs.extend(expand(agent.server, name))
 
     if not follows:
         status = for_each(names, add)
         return for_each(namespecs, show, print_headings=not as_json) or status
-    with connected(conf, programs=names, hosts=hosts) as supervisord:
-        if address:
-            server.call_rpc(supervisord, "get_address_info", address)
-        bodies = [
-            server.call_rpc(supervisord, "get_process_info", as_namespec(name)) for name in names
-        ]
-    read = partial(server.call_rpc, supervisord, "read_output")
+    if address:
+        agent.get_address_info(address)
+    bodies = [agent.get_process_info(as_namespec(name)) for name in names]
+
+    def read(name: str, offset: int, file: str) -> OutputBody:
+        return agent.read_output(name, address=address, channel=channel, offset=offset, file=file)
+
     logs: dict[str, ReadChunk] = {
-        name: partial(read, name, address, channel) for name in map(namespec_of, chain(*bodies))
+        name: partial(read, name) for name in map(namespec_of, chain(*bodies))
     }
     with contextlib.suppress(KeyboardInterrupt), suppress_broken_pipe():
         _follow(logs, size, line_count, as_json)
@@ -206,7 +202,7 @@ def _poll_chunks(read: ReadChunk, length: int, pause_s: float) -> Iterator[Outpu
     last_error = ""
     while True:
         try:
-            chunk = read(str(offset), OUTPUT_BYTES_MAX, file)
+            chunk = read(offset, file)
         except CommandError as error:
             if str(error) != last_error:
                 last_error = str(error)

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.api.results import FactsBody, WhyBody
 from supvisors.base.plain_text import printable
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, namespec_of
-from supvisors.cli.remote.targets import connected, expand
+from supvisors.cli.remote.targets import expand
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown
 from supvisors.cli.show.tables import (
     MS_PER_S,
-    Body,
     date_text,
     open_console,
     print_table,
@@ -59,11 +59,11 @@ def why(
     if brief:
         _why_briefly(name, as_json, conf)
         return
-    with connected(conf, programs=[name]) as supervisord:
-        reports = server.query_listed(server.connect(conf).why, expand(supervisord, name))
-        facts: dict[str, list[Body]] = {}
-        for each in server.call_rpc(supervisord, "get_process_facts", as_namespec(name)):
-            facts.setdefault(namespec_of(each), []).append(each)
+    agent = server.connect(conf)
+    reports = server.query_listed(agent.why, expand(agent.server, name))
+    facts: dict[str, list[FactsBody]] = {}
+    for each in agent.get_process_facts(as_namespec(name)):
+        facts.setdefault(namespec_of(each), []).append(each)
     with suppress_broken_pipe():
         for number, found in enumerate(reports):
             on_hosts = facts.get(found["namespec"], [])
@@ -76,8 +76,7 @@ def why(
 
 
 def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
-    with connected(conf, programs=[application]) as supervisord:
-        found = server.call_rpc(supervisord, "why_application", application)
+    found = server.connect(conf).why_application(application)
     found.sort(key=lambda each: (each["start_sequence"] <= 0, each["start_sequence"]))
     rows = [(each["namespec"], str(each["start_sequence"]), each["why"]) for each in found]
     with suppress_broken_pipe():
@@ -87,7 +86,7 @@ def _why_briefly(application: str, as_json: bool, conf: str | None) -> None:
             print_table(open_console(), ("PROCESS", "SEQUENCE", "WHY"), rows, is_first=True)
 
 
-def show_why(console: Console, found: Body, facts: Sequence[Body]) -> None:
+def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> None:
     """Print why a process is in its state, where it can start, and its recent state changes."""
     state = state_text(found, is_bad=not found["expected_exit"])
     places = ", ".join(found["addresses"])
@@ -132,7 +131,7 @@ def show_why(console: Console, found: Body, facts: Sequence[Body]) -> None:
     )
 
 
-def why_lines(found: Body) -> Iterator[tuple[str, str]]:
+def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
     """Yield `(label, text)` pairs for a process's desired and actual state, restarts and rule."""
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
@@ -157,14 +156,14 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
     yield "rule", managed
 
 
-def _state_with_health(facts: Body) -> Text:
-    health = facts.get("health", "NONE")
+def _state_with_health(facts: FactsBody) -> Text:
+    health = facts["health"]
     if is_health_shown(facts["statename"], health):
         return health_text(facts["statename"], health)
     return state_text(facts, is_bad=not facts["expected"])
 
 
-def _show_facts(console: Console, found: Sequence[Body]) -> None:
+def _show_facts(console: Console, found: Sequence[FactsBody]) -> None:
     """Print a table of a process's state, pid, last exit and restart count on each host."""
     print_table(
         console,
@@ -178,21 +177,21 @@ def _show_facts(console: Console, found: Sequence[Body]) -> None:
                 _run_time(each["run_time_ms"]),
                 str(each["restarts"]),
                 date_text(each["event_time_ms"]),
-                "; ".join(filter(None, (each["cause"], each.get("health_reason")))),
+                "; ".join(filter(None, (each["cause"], each["health_reason"]))),
             )
             for each in found
         ),
     )
 
 
-def _describe_exit(each: Body) -> str:
-    """Describe how the last run ended. Over XML-RPC, a missing value is '' instead of None."""
-    if each["signal"] not in ("", None):
+def _describe_exit(each: FactsBody) -> str:
+    """Describe how the last run ended."""
+    if each["signal"] is not None:
         return f"signal {each['signal']}"
-    if each["exit_code"] not in ("", None):
+    if each["exit_code"] is not None:
         return f"code {each['exit_code']}"
-    return str(each["spawn_error"])
+    return each["spawn_error"]
 
 
-def _run_time(run_time_ms: Any) -> str:
-    return f"{run_time_ms / MS_PER_S:.3f} s" if isinstance(run_time_ms, int) else ""
+def _run_time(run_time_ms: int | None) -> str:
+    return f"{run_time_ms / MS_PER_S:.3f} s" if run_time_ms is not None else ""

@@ -14,11 +14,13 @@ from urllib.parse import urlsplit
 
 from supervisor.states import ProcessStates
 
+from supvisors.api.results import StatusBody
+from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
 from supvisors.cli.remote.own_agent import AGENT
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient, Server
 
 #: A reload waits for every program to stop, and the agent then waits for the other hosts.
 READY_TIMEOUT_S: Final = 120.0
@@ -33,7 +35,7 @@ RELOAD_WARNING: Final = (
 def is_agent_running(file: str) -> bool:
     """Return whether the agent of a configuration file responds."""
     try:
-        server.call(file, "get_api_version")
+        server.connect(file).get_api_version()
     except CommandError:
         return False
     return True
@@ -102,14 +104,16 @@ def announce_web(planned: ParsedConf, conf_option: str, *, wait: bool) -> None:
     deadline_s = time.monotonic() + WEB_TIMEOUT_S
     while wait and has_socket and time.monotonic() < deadline_s:
         with suppress(CommandError):
-            server.call_rpc(client, "get_hooks")  # the HTTP server executes this query
+            AgentClient(client, print_error).get_hooks()  # the HTTP server executes this query
             break
         time.sleep(POLL_PERIOD_S)
     command = "ui" if has_socket else "tokens add NAME --role operate"
     print(f"To sign in to the web UI on port {port}, run 'supvisors {command}{conf_option}'.")
 
 
-def reload_and_wait(planned: ParsedConf, pid: int, is_ready: Callable[[Any], bool]) -> Any:
+def reload_and_wait(
+    planned: ParsedConf, pid: int, is_ready: Callable[[StatusBody], bool]
+) -> StatusBody:
     """Reload supervisord; return the cluster's status once it has a master and `is_ready(status)`.
 
     Raises:
@@ -124,8 +128,8 @@ def reload_and_wait(planned: ParsedConf, pid: int, is_ready: Callable[[Any], boo
         agent_state = None
         try:
             # This fails until the reload is complete, so the previous agent is never asked.
-            agent_state = server.call_rpc(supervisord, "supervisor.getProcessInfo", AGENT)["state"]
-            status = server.call_rpc(supervisord, "get_status")
+            agent_state = server.call_supervisor(supervisord, "getProcessInfo", AGENT)["state"]
+            status = AgentClient(supervisord, print_error).get_status()
         except CommandError as error:
             if agent_state == ProcessStates.FATAL:
                 problem = "supervisord was reloaded, but the agent cannot start"
@@ -146,7 +150,7 @@ def reload_and_wait(planned: ParsedConf, pid: int, is_ready: Callable[[Any], boo
 
 def _reload(supervisord: Server, pid: int) -> None:
     if _is_reachable(supervisord, pid):
-        server.call_rpc(supervisord, "supervisor.restart")
+        server.call_supervisor(supervisord, "restart")
         return
     try:
         os.kill(pid, signal.SIGHUP)
@@ -158,6 +162,6 @@ def _reload(supervisord: Server, pid: int) -> None:
 def _is_reachable(supervisord: Server, pid: int) -> bool:
     """Return False if supervisord has no HTTP server yet, or `serverurl` leads to another one."""
     try:
-        return bool(server.call_rpc(supervisord, "supervisor.getPID") == pid)
+        return bool(server.call_supervisor(supervisord, "getPID") == pid)
     except CommandError:
         return False

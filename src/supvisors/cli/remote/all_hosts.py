@@ -9,13 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Final, Generic, TypeVar
 
 from supvisors.base.plain_text import printable
-from supvisors.cli.remote import server
 from supvisors.cli.remote.names import unknown_name
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient
 
 #: The maximum number of concurrent calls. A director queues this many requests for one member.
 CONCURRENT_CALLS_MAX: Final = 16
@@ -24,11 +23,12 @@ NAMES_MAX: Final = 8
 #: The timeout of a call. It is longer than the agent's own timeout for a configuration check.
 TIMEOUT_S: Final = 45.0
 
+_T = TypeVar("_T")
 _Key = TypeVar("_Key", bound=Hashable)
 
 
 @dataclass
-class HostResponses:
+class HostResponses(Generic[_T]):
     """The outcome of one call on several hosts.
 
     Attributes:
@@ -37,7 +37,7 @@ class HostResponses:
         absent: the hosts that were skipped because they are marked as absent.
     """
 
-    results: dict[str, Any] = field(default_factory=dict)
+    results: dict[str, _T] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
     absent: list[str] = field(default_factory=list)
 
@@ -46,8 +46,11 @@ class HostResponses:
 
 
 def call_all_hosts(
-    supervisord: Server, method: str, only: Sequence[str] = (), without: Sequence[str] = ()
-) -> HostResponses:
+    agent: AgentClient,
+    method: Callable[[AgentClient, str], _T],
+    only: Sequence[str] = (),
+    without: Sequence[str] = (),
+) -> HostResponses[_T]:
     """Call a method for each host, with the host's name as its parameter.
 
     Args:
@@ -57,21 +60,16 @@ def call_all_hosts(
     Raises:
         CommandError: the hosts cannot be listed, or a host name is unknown.
     """
-    states = {
-        a["address_name"]: a["statename"]
-        for a in server.call_rpc(supervisord, "get_all_addresses_info")
-    }
+    states = {a["address_name"]: a["statename"] for a in agent.get_all_addresses_info()}
     if unknown := [name for name in (*only, *without) if name not in states]:
         raise unknown_name("host", unknown[0], list(states))
     chosen = [name for name in states if name in (only or states) and name not in without]
-    responses = HostResponses()
+    responses = HostResponses[_T]()
     if not only and any(states[name] != "RUNNING" for name in chosen):
-        absent = server.call_rpc(supervisord, "get_status")["absent"]
+        absent = agent.get_status()["absent"]
         responses.absent = [name for name in chosen if name in absent]
         chosen = [name for name in chosen if name not in absent]
-    outcomes = for_each(
-        chosen, lambda name: server.call_rpc(supervisord, method, name, timeout_s=TIMEOUT_S)
-    )
+    outcomes = for_each(chosen, lambda name: method(agent.with_timeout(TIMEOUT_S), name))
     for name, outcome in outcomes.items():
         if isinstance(outcome, CommandError):
             responses.problems[name] = str(outcome)
@@ -80,10 +78,12 @@ def call_all_hosts(
     return responses
 
 
-def for_each(hosts: Sequence[str], call_for_host: Callable[[str], Any]) -> dict[str, Any]:
+def for_each(
+    hosts: Sequence[str], call_for_host: Callable[[str], _T]
+) -> dict[str, _T | CommandError]:
     """Call a function for each host concurrently; return its result or `CommandError` by host."""
 
-    def outcome(name: str) -> Any:
+    def outcome(name: str) -> _T | CommandError:
         try:
             return call_for_host(name)
         except CommandError as error:
@@ -118,7 +118,7 @@ def print_grouped(lines: Mapping[str, Iterable[str]]) -> None:
             print(printable(f"  {line}"))
 
 
-def print_missing(responses: HostResponses) -> None:
+def print_missing(responses: HostResponses[_T]) -> None:
     """Print the hosts that failed or were skipped, with the reason."""
     reasons = {
         name: f"it{reason.removeprefix(name)}" if reason.startswith(f"{name} ") else reason

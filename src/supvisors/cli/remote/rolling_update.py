@@ -9,12 +9,12 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
-from supvisors.cli.remote import server
+from supvisors.api.results import RereadBody, UpdateBody
 from supvisors.cli.remote.all_hosts import for_each
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient
 
 POLL_PERIOD_S: Final = 0.25
 #: A host is done after this long with nothing starting. This gives the master time to begin its
@@ -23,6 +23,12 @@ QUIET_S: Final = 1.0
 #: How long a host may be unreachable. An agent that hangs is restarted well within this time.
 UNREACHABLE_TIMEOUT_S: Final = 60.0
 _REREAD_HINT: Final = "'supvisors cluster update --dry-run' shows the remaining changes"
+
+
+class _Report(UpdateBody):
+    #: The reason for each stopped process that the master cannot start again because of another
+    #: program. Such a process is in no plan.
+    blocked: dict[str, str]
 
 
 @dataclass
@@ -40,7 +46,7 @@ class _Host:
         received_s: the `time.monotonic` of the host's last response.
     """
 
-    reading: Mapping[str, Any]
+    reading: RereadBody
     watched: set[str]
     crashes: dict[str, int] = field(default_factory=dict)
     request_error: str = ""
@@ -48,7 +54,9 @@ class _Host:
     quiet_since_s: float | None = None
     received_s: float = field(default_factory=time.monotonic)
 
-    def outcome(self, report: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
+    def outcome(
+        self, report: _Report | CommandError, busy: set[str] | None, healthy_time_s: float
+    ) -> str | None:
         """Return why this host's update failed, '' if it is complete, or None to poll again.
 
         Args:
@@ -62,7 +70,7 @@ class _Host:
             lost = f"its supervisord was reloaded or updated by another command: {_REREAD_HINT}"
             return self.request_error or lost
         if report["problem"] or (report["failed"] and not report["waiting"]):
-            return str(report["problem"] or "; ".join(report["failed"]))
+            return report["problem"] or "; ".join(report["failed"])
         planned = [name for name in report["done"] if busy is None or name in busy]
         self.waits_for = ", ".join(report["waiting"] or report["starting"] or planned)
         if self.waits_for:
@@ -79,7 +87,9 @@ class _Host:
             return None
         return "" if time.monotonic() >= self.quiet_since_s + QUIET_S else None
 
-    def health(self, report: Any, busy: set[str] | None, healthy_time_s: float) -> str | None:
+    def health(
+        self, report: _Report | CommandError, busy: set[str] | None, healthy_time_s: float
+    ) -> str | None:
         """Return why an updated group is failing, '' if all are healthy, or None to poll again."""
         if isinstance(report, CommandError):
             return self._unreachable(report)
@@ -95,7 +105,7 @@ class _Host:
         is_lost = time.monotonic() > self.received_s + UNREACHABLE_TIMEOUT_S
         return f"{error}; the result on this host is unknown. {_REREAD_HINT}" if is_lost else None
 
-    def _group_health(self, report: Any, healthy_time_s: float) -> tuple[str, str]:
+    def _group_health(self, report: _Report, healthy_time_s: float) -> tuple[str, str]:
         """Return the failures of this host's updated groups, and the reasons to keep waiting."""
         failures = []
         unproven = []
@@ -119,14 +129,14 @@ class _Host:
         return "; ".join(failures), ", ".join(unproven)
 
 
-def has_changes(reading: Mapping[str, Any]) -> bool:
+def has_changes(reading: RereadBody) -> bool:
     """Return whether a host's reread configuration has groups to add, change or remove."""
     return bool(reading["removed"] or _new_groups(reading))
 
 
 def update_in_batches(
-    supervisord: Server,
-    readings: Mapping[str, Any],
+    agent: AgentClient,
+    readings: Mapping[str, RereadBody],
     *,
     at_a_time: int,
     timeout_s: float,
@@ -142,9 +152,9 @@ def update_in_batches(
         timeout_s: how long one step or health check may take, not counting `healthy_time_s`.
         healthy_time_s: how long the programs of an updated group must run without a failure.
     """
-    reports = _poll(supervisord, list(readings))
+    polled = _poll(agent, list(readings))
     reports = {
-        name: report for name, report in reports.items() if not isinstance(report, CommandError)
+        name: report for name, report in polled.items() if not isinstance(report, CommandError)
     }
     pending = [name for name, reading in readings.items() if has_changes(reading)]
     groups = {group for reading in readings.values() for group in _new_groups(reading)}
@@ -163,23 +173,23 @@ def update_in_batches(
         for first in range(0, len(names), at_a_time)
     ]
     for step in (*steps, []):  # the empty step is for the final health check
-        if failures := _check_health(supervisord, hosts, timeout_s, healthy_time_s):
+        if failures := _check_health(agent, hosts, timeout_s, healthy_time_s):
             yield from failures.items()
             return
         has_failed = False
         batch = {name: hosts[name] for name in step}
-        for name, failure in _update(supervisord, batch, timeout_s, healthy_time_s):
+        for name, failure in _update(agent, batch, timeout_s, healthy_time_s):
             has_failed |= bool(failure)
             yield name, failure
         if has_failed:
             return
 
 
-def _new_groups(reading: Mapping[str, Any]) -> set[str]:
+def _new_groups(reading: RereadBody) -> set[str]:
     return {*reading["added"], *reading["changed"]}
 
 
-def _is_broken(report: Any, reading: Mapping[str, Any]) -> bool:
+def _is_broken(report: _Report | None, reading: RereadBody) -> bool:
     """Return whether a host's last update failed, or a group to change or remove is failing."""
     if report is None:
         return False
@@ -192,7 +202,7 @@ def _is_broken(report: Any, reading: Mapping[str, Any]) -> bool:
 
 
 def _check_health(
-    supervisord: Server, hosts: Mapping[str, _Host], timeout_s: float, healthy_time_s: float
+    agent: AgentClient, hosts: Mapping[str, _Host], timeout_s: float, healthy_time_s: float
 ) -> dict[str, str]:
     """Wait until the updated groups of all hosts are healthy at once; return failures by host."""
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
@@ -200,12 +210,12 @@ def _check_health(
     for name in names:
         hosts[name].received_s = time.monotonic()
     while names:
-        busy = _applications_with_plans(supervisord)
+        busy = _applications_with_plans(agent)
         outcomes = {
             name: _apply_deadline(
                 hosts[name], hosts[name].health(report, busy, healthy_time_s), deadline_s
             )
-            for name, report in _poll(supervisord, names).items()
+            for name, report in _poll(agent, names).items()
         }
         failures = {name: outcome for name, outcome in outcomes.items() if outcome}
         if failures or None not in outcomes.values():
@@ -215,13 +225,10 @@ def _check_health(
 
 
 def _update(
-    supervisord: Server, hosts: dict[str, _Host], timeout_s: float, healthy_time_s: float
+    agent: AgentClient, hosts: dict[str, _Host], timeout_s: float, healthy_time_s: float
 ) -> Iterator[tuple[str, str]]:
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
-    responses = for_each(
-        list(hosts),
-        lambda n: server.call_rpc(supervisord, "update_groups", n, hosts[n].reading["digest"]),
-    )
+    responses = for_each(list(hosts), lambda n: agent.update_groups(n, hosts[n].reading["digest"]))
     for name, report in responses.items():
         host = hosts[name]
         host.received_s = time.monotonic()
@@ -230,8 +237,8 @@ def _update(
         if isinstance(report, CommandError):  # the update may have started anyway
             host.request_error = str(report)
     while hosts:
-        busy = _applications_with_plans(supervisord)
-        for name, report in _poll(supervisord, list(hosts)).items():
+        busy = _applications_with_plans(agent)
+        for name, report in _poll(agent, list(hosts)).items():
             host = hosts[name]
             outcome = _apply_deadline(host, host.outcome(report, busy, healthy_time_s), deadline_s)
             if outcome is not None:
@@ -251,20 +258,16 @@ def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str 
     return outcome
 
 
-def _poll(supervisord: Server, names: list[str]) -> dict[str, Any]:
-    """Return each host's `get_update` response or `CommandError`.
+def _poll(agent: AgentClient, names: list[str]) -> dict[str, _Report | CommandError]:
+    """Return each host's `get_update` response or `CommandError`."""
 
-    The added key `blocked` has the reason for each stopped process that the master cannot start
-    again because of another program. Such a process is in no plan.
-    """
-
-    def poll_host(host: str) -> dict[str, Any]:
-        report = server.call_rpc(supervisord, "get_update", host)
+    def poll_host(host: str) -> _Report:
+        report = agent.get_update(host)
         is_busy = report["waiting"] or report["starting"]
         blocked = {
             name: slot["why"]
             for name in (() if is_busy else report["down"])
-            for slot in server.call_rpc(supervisord, "why", name)["slots"]
+            for slot in agent.why(name)["slots"]
             if slot["state"] == "blocked_by_failure" and slot["replica"] in ("", host)
         }
         return {**report, "blocked": blocked}
@@ -272,8 +275,8 @@ def _poll(supervisord: Server, names: list[str]) -> dict[str, Any]:
     return for_each(names, poll_host)
 
 
-def _applications_with_plans(supervisord: Server) -> set[str] | None:
+def _applications_with_plans(agent: AgentClient) -> set[str] | None:
     try:
-        return {plan["application_name"] for plan in server.call_rpc(supervisord, "get_plans")}
+        return {plan["application_name"] for plan in agent.get_plans()}
     except CommandError:
         return None

@@ -52,6 +52,11 @@ def call_rpc(
     return supervisord.call(server, method, *params, timeout_s=timeout_s, warn=warn)
 
 
+def call_supervisor(server: Server, method: str, *params: object) -> Any:
+    """Call one of supervisord's own methods, such as `getPID`; raise `CommandError` on failure."""
+    return supervisord.call(server, f"supervisor.{method}", *params, warn=print_error)
+
+
 def query_listed(query: Callable[[str], _T], names: Sequence[str]) -> list[_T]:
     """Call a query for each name that the agent has listed, and return the results.
 
