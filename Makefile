@@ -224,7 +224,7 @@ lock-java:  ## write the checksums of Maven's downloads to clients/java/checksum
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/python tools/command_methods.py
-	$(BIN)/python -m tools.rpc_interface
+	$(BIN)/python tools/api_reference.py
 	$(BIN)/python tools/command_reference.py
 	$(BIN)/python tools/option_reference.py
 	$(BIN)/ruff format .

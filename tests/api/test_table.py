@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import inspect
 from contextlib import suppress
+from operator import methodcaller
 from unittest.mock import Mock
 
 import pytest
-from supervisor.xmlrpc import RPCError
+from supervisor.xmlrpc import Faults, RPCError, SystemNamespaceRPCInterface
 
 from supvisors.agent import handlers
 from supvisors.api.table import ROUTED, SPECS
 from supvisors.plugin.rpc.access import LOCAL, RpcAccess
+from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.supervisorctl.commands import COMMANDS as OF_SUPERVISORCTL
 from supvisors.web.routes.openapi import document
 from supvisors.web.routes.table import OTHER_ROUTES
 from tests.architecture.tree import ROOT
-from tools import command_methods, rpc_help, rpc_interface
+from tools import api_reference, command_methods
 
 
 def test_all_interfaces_have_the_same_commands() -> None:
@@ -33,11 +35,8 @@ def test_all_interfaces_have_the_same_commands() -> None:
 @pytest.mark.parametrize("name", SPECS)
 def test_all_interfaces_have_the_same_parameters(name: str) -> None:
     _, *of_agent = inspect.signature(handlers.COMMANDS[name]).parameters.values()
-    _, *of_xmlrpc = inspect.signature(getattr(SupvisorsRPCInterface, name)).parameters.values()
-    for row, agent, xmlrpc in zip(SPECS[name].parameters, of_agent, of_xmlrpc, strict=True):
-        assert row.kind.__name__ in agent.annotation
-        assert row.name in xmlrpc.name
-        assert xmlrpc.default in (row.default, inspect.Parameter.empty)
+    for row, agent in zip(SPECS[name].parameters, of_agent, strict=True):
+        assert agent.annotation == " | ".join(kind.__name__ for kind in row.kinds)
     for command in (row for row in OF_SUPERVISORCTL.values() if row.method == name):
         assert len(command.params.split()) == len(of_agent)
 
@@ -51,18 +50,36 @@ def test_read_only_xmlrpc_forwards_only_commands_of_the_role_watch() -> None:
         assert calls.forward.called == (spec.role == "watch"), name
 
 
-def test_generated_xmlrpc_interface_is_up_to_date() -> None:
-    assert rpc_interface.TARGET.read_text() == rpc_interface.source(), "run 'make fmt'"
+def test_command_without_a_handler_is_an_import_error_that_names_the_fix() -> None:
+    with pytest.raises(ImportError, match=r"one function get_uptime.* agent/handlers/"):
+        handlers.find_handlers(["get_uptime"])
 
 
-def test_xmlrpc_generator_refers_only_to_existing_commands() -> None:
-    names = {
-        *rpc_help.SUMMARIES,
-        *rpc_help.RESULTS,
-        *(key.partition(".")[0] for key in rpc_help.PARAMETERS if "." in key),
-        *rpc_interface.WITHOUT_DEFAULTS,
-    }
-    assert names <= SPECS.keys()
+@pytest.mark.parametrize("params", [(), ("",), ("", "a:b", "", True, 1)])
+def test_xmlrpc_call_with_a_wrong_parameter_count_shows_the_signature(
+    params: tuple[object, ...],
+) -> None:
+    interface = SupvisorsRPCInterface(PendingCalls(str, lambda: None), RpcAccess())
+    with pytest.raises(RPCError) as error:
+        methodcaller("start_process", *params)(interface)
+    assert error.value.code == Faults.INCORRECT_PARAMETERS
+    assert "start_process(strategy, namespec, args='', wait=True)" in error.value.text
+
+
+def test_supervisor_reads_the_signature_and_help_of_each_xmlrpc_method() -> None:
+    interface = SupvisorsRPCInterface(PendingCalls(str, lambda: None), RpcAccess())
+    system = SystemNamespaceRPCInterface([("supvisors", interface)])
+    assert system.methodSignature("supvisors.get_history") == ["array", "int"]
+    assert system.methodSignature("supvisors.why") == ["struct", "string"]
+    assert system.methodSignature("supvisors.drain") == ["boolean", "string", "boolean"]
+    for name, spec in SPECS.items():
+        assert system.methodHelp(f"supvisors.{name}").startswith(spec.summary)
+        assert len(system.methodSignature(f"supvisors.{name}")) == 1 + len(spec.parameters)
+
+
+def test_generated_reference_tables_are_up_to_date() -> None:
+    for page in api_reference.PAGES:
+        assert page.read_text() == api_reference.source(page), "run 'make fmt'"
 
 
 def test_generated_python_client_is_up_to_date() -> None:

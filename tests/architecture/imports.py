@@ -99,6 +99,10 @@ ALLOWED = {
         "core.reconciler core.protocol.records domain", "msgspec", PURE | {"tomllib"}
     ),
     "wire": _allow("utils domain", "msgspec", PURE),
+    # These three are loaded into supervisord.
+    "api.roles": _allow(standard=PURE),
+    "api.results": _allow(standard=PURE),
+    "api.table": _allow("api.results api.roles", standard=PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config base runtime", "psutil"),
     "keys": _allow("base runtime system", "zmq"),
@@ -121,8 +125,8 @@ ALLOWED = {
     "agent.handlers": _allow(
         "agent.dump api core journal domain rules.checks rules.table wire", "msgspec"
     ),
-    "plugin": _allow("domain.runs base runtime", "supervisor"),
-    "supervisorctl": _allow("base", "supervisor"),
+    "plugin": _allow("api.roles api.table domain.runs base runtime", "supervisor"),
+    "supervisorctl": _allow("api.table base", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(
         "api bus config core journal keys domain publisher rules base runtime storage system wire",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.agent import handlers
 from supvisors.cli.command_table import COMMANDS
 from tests.architecture.imports import (
     ALLOWED,
@@ -27,6 +28,7 @@ ENTRIES = {
     "supvisors.supervisorctl": "supervisorctl, by its option supervisor.ctl_factory",
     "supvisors.supvisorsctl": "supervisorctl, by that option in a classic configuration",
     "supvisors.utils": "the clients of the event interface",
+    **{each.__module__: "the agent, by a command's name" for each in handlers.COMMANDS.values()},
 }
 
 
@@ -45,7 +47,7 @@ def test_the_table_names_only_existing_modules() -> None:
 
 
 def test_import_table_has_a_row_for_every_package() -> None:
-    rows = {name for name in ALLOWED if not name.startswith("core.")}
+    rows = {name for name in ALLOWED if not name.startswith(("core.", "api."))}
     assert rows == {*packages(), "agent.dump", "agent.handlers"}
 
 

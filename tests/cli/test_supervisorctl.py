@@ -5,7 +5,6 @@ The commands run in Supervisor's real Controller, and their RPC calls are record
 
 from __future__ import annotations
 
-import inspect
 import io
 from types import SimpleNamespace
 from typing import Any
@@ -17,7 +16,7 @@ from supervisor.supervisorctl import Controller, DefaultControllerPlugin, LSBIni
 from supervisor.xmlrpc import Faults
 
 from supvisors import supvisorsctl
-from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
+from supvisors.api.table import SPECS
 from supvisors.supervisorctl import make_supvisors_controller_plugin
 from supvisors.supervisorctl.arguments import usage
 from supvisors.supervisorctl.commands import COMMANDS
@@ -179,28 +178,15 @@ def test_a_plan_takes_the_name_as_an_argument(server: Server, action: str) -> No
 @pytest.mark.parametrize("name", COMMANDS)
 def test_each_command_matches_its_method_signature_and_has_help(server: Server, name: str) -> None:
     command = COMMANDS[name]
-    method = inspect.signature(getattr(SupvisorsRPCInterface, command.method))
-    assert len(command.params.split()) == len(method.parameters) - 1
+    assert len(command.params.split()) == len(SPECS[command.method].parameters)
     if command.method_for_name:
-        assert (
-            len(
-                inspect.signature(
-                    getattr(SupvisorsRPCInterface, command.method_for_name)
-                ).parameters
-            )
-            == 2
-        )
+        assert len(SPECS[command.method_for_name].parameters) == 1
     printed, _ = run(server, f"help {name}")
     assert printed.splitlines()[-1].startswith(name)
-    assert command.text in printed
+    assert SPECS[command.method].help in printed
 
 
-def test_every_method_has_a_command_that_does_not_shadow_a_builtin(server: Server) -> None:
-    methods = {name for name in vars(SupvisorsRPCInterface) if not name.startswith("_")}
-    commands = COMMANDS.values()
-    assert {c.method for c in commands} | {
-        c.method_for_name for c in commands if c.method_for_name
-    } == methods
+def test_no_command_shadows_a_builtin(server: Server) -> None:
     own = {name[3:] for name in dir(DefaultControllerPlugin) if name.startswith("do_")}
     assert own.isdisjoint(COMMANDS)
     assert "No help" not in run(server, "help status")[0]

@@ -6,12 +6,12 @@ calls is bounded, and results and faults are valid in XML-RPC.
 
 from __future__ import annotations
 
-import inspect
 import json
 import socket
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from operator import methodcaller
 from typing import Any
 from xmlrpc.client import loads
 
@@ -19,6 +19,7 @@ import pytest
 from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults, RPCError, xmlrpc_marshal
 
+from supvisors.api.table import SPECS, Parameter
 from supvisors.core.operators import role_changes
 from supvisors.plugin.rpc.access import CLUSTER, LOCAL, OFF, RpcAccess
 from supvisors.plugin.rpc.forwarding import (
@@ -280,7 +281,7 @@ METHODS = [
 def test_a_method_forwards_its_name_and_parameters(name: str) -> None:
     agent = Agent()
     method = getattr(SupvisorsRPCInterface(calls_to(agent), RpcAccess(is_unix=True)), name)
-    params = [f"value of {parameter}" for parameter in inspect.signature(method).parameters]
+    params = [f"value of {parameter}" for parameter in parameters_of(name)]
     ask = method(*params)
     assert ask.delay == DEFERRED_DELAY_S
     [line] = agent.lines
@@ -291,14 +292,18 @@ def test_a_method_forwards_its_name_and_parameters(name: str) -> None:
 def test_method_docstring_lists_its_parameters_and_result(name: str) -> None:
     doc = getattr(SupvisorsRPCInterface, name).__doc__
     documented = [line.split()[2] for line in doc.splitlines() if "@param" in line]
-    parameters = inspect.signature(getattr(SupvisorsRPCInterface, name)).parameters
-    assert documented == list(parameters)[1:]
+    assert documented == list(parameters_of(name))
     assert doc.count("@return") == 1
 
 
-def parameters_of(name: str) -> dict[str, inspect.Parameter]:
-    method = getattr(SupvisorsRPCInterface, name)
-    return dict(list(inspect.signature(method).parameters.items())[1:])
+def test_omitted_trailing_parameters_get_their_defaults() -> None:
+    agent = Agent()
+    methodcaller("start_process", 1, "a:b")(SupvisorsRPCInterface(calls_to(agent), RpcAccess()))
+    assert agent.lines[0]["params"] == [1, "a:b", "", True]
+
+
+def parameters_of(name: str) -> dict[str, Parameter]:
+    return {each.name: each for each in SPECS[name].parameters}
 
 
 WAITING = [name for name in METHODS if "wait" in parameters_of(name)]
@@ -311,7 +316,7 @@ def test_call_with_wait_gets_the_long_timeout(name: str, wait: bool) -> None:
     calls = calls_to(Agent(), CALL_TIMEOUT_S)
     before_s = time.monotonic()
     params = {key: wait if key == "wait" else "" for key in parameters_of(name)}
-    getattr(SupvisorsRPCInterface(calls, RpcAccess()), name)(**params)
+    getattr(SupvisorsRPCInterface(calls, RpcAccess()), name)(*params.values())
     [call] = calls._calls.values()
     timeout_s = WAIT_TIMEOUT_S if wait else CALL_TIMEOUT_S
     assert timeout_s <= call.deadline_s - before_s < timeout_s + 5

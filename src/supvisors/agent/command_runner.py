@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from supvisors.agent import handlers
 from supvisors.agent.forked import ForkedWorker
 from supvisors.api.control_socket import NOT_SAVED
-from supvisors.api.roles import Role, redact
+from supvisors.api.roles import Role
 from supvisors.api.table import SPECS
 from supvisors.core.protocol.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
@@ -59,7 +59,9 @@ class Invocation:
 
     def reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
         """Send the result or fault to the caller, hiding the parts that its role may not see."""
-        self.send(result=redact(self.method, result, self.role), fault=fault, text=text)
+        if isinstance(result, dict) and not self.role.includes(Role.VIEW):
+            result = result | dict.fromkeys(SPECS[self.method].secret_keys, "")
+        self.send(result=result, fault=fault, text=text)
 
     def fail(self, error: handlers.CommandRejectedError | CompleteRequest) -> None:
         """Send a fault to the caller, unless the command can wait for a change of master."""
@@ -130,14 +132,13 @@ class CommandRunner:
     def _repeat(
         self, call: Invocation, received_s: float, received_ns: int, give_up: Callable[[], None]
     ) -> None:
-        names = (each.name for each in SPECS[call.method].parameters)
-        waits = dict(zip(names, call.params, strict=False)).get("wait")
+        spec = SPECS[call.method]
+        waits = spec.by_name(call.params).get("wait")
         deadline_s = received_s + (MASTER_WAIT_S if waits else MASTER_SHORT_WAIT_S)
 
         def attempt() -> None:
             # A start that has waited must not override a stop that was given meanwhile.
-            is_stop = call.method.startswith("stop_")
-            is_obsolete = not is_stop and _last_stop_ns(self._context()) > received_ns
+            is_obsolete = not spec.is_stop and _last_stop_ns(self._context()) > received_ns
             if is_obsolete or time.monotonic() >= deadline_s:
                 give_up()
             else:

@@ -54,7 +54,10 @@ class HealthBody(StateBody):
 
 
 class StrategiesBody(TypedDict):
-    """The configured strategies, and the names of all available strategies."""
+    """The configured strategies, and the names of all available strategies.
+
+    `conciliation_strategy` is USER if that option is not set.
+    """
 
     auto_fence: bool
     starting_strategy: str
@@ -185,7 +188,11 @@ class ClusterProblemBody(TypedDict):
 
 
 class StatusBody(TypedDict):
-    """A consistent snapshot of the whole cluster."""
+    """A consistent snapshot of the whole cluster.
+
+    `absent` lists the hosts that are switched off, `rules` has the digest of each RUNNING host's
+    rules, and `notes` has information that needs no action.
+    """
 
     supvisors: StateBody
     master: str

@@ -22,14 +22,3 @@ class Role(StrEnum):
         """Return whether this role has all the permissions of `other`."""
         order = list(Role)
         return order.index(self) >= order.index(other)
-
-
-#: By command, the keys of its result that need the role `view`, because they may hold passwords.
-_VIEW_ONLY_KEYS: Final = {"why": ("arguments",)}
-
-
-def redact(command: str, result: object, role: Role) -> object:
-    """Return the result of a command, with '' in place of the values that the role may not see."""
-    if role.includes(Role.VIEW) or not isinstance(result, dict):
-        return result
-    return result | dict.fromkeys(_VIEW_ONLY_KEYS.get(command, ()), "")

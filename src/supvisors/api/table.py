@@ -1,11 +1,14 @@
-"""The table of commands, from which routes, access checks, OpenAPI and the Python client derive.
+"""The table of commands, from which XML-RPC, REST, the clients and their documentation derive.
 
 Parameters are listed in their XML-RPC order. A command that changes state must be a POST.
+The plugin imports this module and the result types, so they may use only the standard library.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from typing import Any, Final
 
 from supvisors.api import results
@@ -16,7 +19,17 @@ API_VERSION: Final = "2.0"
 PREFIX: Final = "/api/v1"
 #: Maximum number of bytes that one call reads from a log.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
-XMLRPC_TYPES: Final = {str: "string", bool: "boolean", int: "int"}
+XMLRPC_TYPES: Final = {str: "string", bool: "boolean", int: "int", list: "array"}
+
+
+class Routing(Enum):
+    """Where a command runs if it is sent to a member."""
+
+    DIRECTOR = auto()
+    #: On the member. Directors do not accept the command from a member.
+    LOCAL = auto()
+    #: On the member if the parameter `address`, or else `name`, selects it; or on a director.
+    NAMED_HOST = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +67,9 @@ class CommandSpec:
         is_slow: the command has no `wait` parameter, but may take longer than the normal timeout of
             an XML-RPC call.
         takes_file: a parameter is the content of a file, so the request may be large.
+        is_stop: the command only stops processes, so a later stop does not cancel it.
+        secret_keys: keys of the result that need the role `view`, because they may hold passwords.
+        details: further help, which follows the summary.
     """
 
     name: str
@@ -65,6 +81,28 @@ class CommandSpec:
     is_asynchronous: bool = False
     is_slow: bool = False
     takes_file: bool = False
+    is_stop: bool = False
+    routing: Routing = Routing.DIRECTOR
+    secret_keys: tuple[str, ...] = ()
+    details: str = ""
+
+    @property
+    def help(self) -> str:
+        return f"{self.summary} {self.details}".strip()
+
+    @property
+    def required_count(self) -> int:
+        """How many parameters XML-RPC requires: a caller can omit only trailing ones."""
+        return max((n for n, p in enumerate(self.parameters, 1) if p.default is None), default=0)
+
+    @property
+    def signature(self) -> str:
+        """The XML-RPC method with its parameters and their defaults."""
+        declared = (
+            each.name if index < self.required_count else f"{each.name}={each.default!r}"
+            for index, each in enumerate(self.parameters)
+        )
+        return f"{self.name}({', '.join(declared)})"
 
     @property
     def method(self) -> str:
@@ -81,6 +119,10 @@ class CommandSpec:
 
     def is_in_path(self, parameter: Parameter) -> bool:
         return f"{{{parameter.name}}}" in self.route
+
+    def by_name(self, params: Sequence[object]) -> dict[str, object]:
+        """Return the parameters of a call by name. Their number and types are not checked."""
+        return {each.name: value for each, value in zip(self.parameters, params, strict=False)}
 
 
 _ADDRESS = Parameter("name", str, "The name of a host in the cluster.")
@@ -159,7 +201,7 @@ _LEVEL = Parameter(
 _AGENT = Parameter("address", str, "The name of a host; leave it empty for the called host.", "")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter(
-    "role", str, "The role of the browser session, which sets its permissions.", "operate"
+    "role", str, "The role of the session: `watch`, `view`, `operate` or `admin`.", "operate"
 )
 _USER = Parameter("user", str, "The user name to show in the history and in logs.", "local")
 
@@ -169,7 +211,7 @@ _WATCH, _VIEW, _OPERATE, _ADMIN = Role
 _ROWS: Final = (
     # --- the cluster
     CommandSpec("get_api_version", _WATCH, "GET /version",
-                "Return the version of the API.", (), str),
+                "Return the version of the API.", (), str, routing=Routing.LOCAL),
     CommandSpec("get_status", _WATCH, "GET /status",
                 "Return a consistent snapshot of the whole cluster.", (), results.StatusBody),
     CommandSpec("get_supvisors_state", _WATCH, "GET /supvisors",
@@ -177,7 +219,8 @@ _ROWS: Final = (
     CommandSpec("get_master_address", _WATCH, "GET /master",
                 "Return the name of the master, or an empty string if there is none.", (), str),
     CommandSpec("get_strategies", _WATCH, "GET /strategies",
-                "Return the active and the available strategies.", (), results.StrategiesBody),
+                "Return the active and the available strategies.", (), results.StrategiesBody,
+                routing=Routing.LOCAL),
     CommandSpec("get_conflicts", _WATCH, "GET /conflicts",
                 "Return the processes that run on more hosts than their rules allow.",
                 (), list[results.ProcessBody]),
@@ -191,15 +234,16 @@ _ROWS: Final = (
                 (), results.SummaryBody),
     CommandSpec("get_history", _WATCH, "GET /cluster/history",
                 "Return the history of host states, elections, starts, stops and commands.",
-                (_SECONDS,), list[results.HistoryEntryBody]),
+                (_SECONDS,), list[results.HistoryEntryBody],
+                details="The oldest entry comes first."),
     CommandSpec("get_availability", _WATCH, "GET /applications/{name}/availability",
                 "Return how long an application had each health status in the last 24 hours.",
-                (_APPLICATION,), results.AvailabilityBody),
+                (_APPLICATION,), results.AvailabilityBody, routing=Routing.LOCAL),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
                 "Resolve all conflicts.", (_STRATEGY,), is_asynchronous=True),
     CommandSpec("invite", _ADMIN, "POST /cluster/invite",
                 "Create an invitation with which one new host can join the cluster.",
-                (_MINUTES, _INVITED), str),
+                (_MINUTES, _INVITED), str, details="Keep it secret."),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
                 "Install this host's rules file on all hosts.", (), str, is_slow=True),
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
@@ -224,27 +268,30 @@ _ROWS: Final = (
                 "Return the status of one host.", (_ADDRESS,), results.AddressBody),
     CommandSpec("get_host_statistics", _WATCH, "GET /addresses/{name}/statistics",
                 "Return the CPU, memory, load, disk and network usage of a host.",
-                (_ADDRESS,), results.HostStatistics),
+                (_ADDRESS,), results.HostStatistics, routing=Routing.NAMED_HOST),
     CommandSpec("get_process_statistics", _WATCH, "GET /addresses/{name}/statistics/processes",
                 "Return the CPU and memory usage of each process on a host.",
-                (_ADDRESS,), list[results.ProcessStatistics]),
+                (_ADDRESS,), list[results.ProcessStatistics], routing=Routing.NAMED_HOST),
     CommandSpec("get_statistics_history", _WATCH, "GET /addresses/{name}/statistics/history",
                 "Return the last ten minutes of statistics for a host and one of its processes.",
-                (_ADDRESS, replace(_PROCESS, default="")), results.StatisticsHistoryBody),
+                (_ADDRESS, replace(_PROCESS, default="")), results.StatisticsHistoryBody,
+                routing=Routing.LOCAL, details="This needs the Supvisors HTTP server."),
     CommandSpec("drain", _OPERATE, "POST /addresses/{name}/drain",
                 "Move a host's managed programs to other hosts, and start no new ones on it.",
                 (_ADDRESS, _WAIT)),
     CommandSpec("undrain", _OPERATE, "POST /addresses/{name}/undrain",
                 "Allow programs to start on a drained host again.", (_ADDRESS,)),
     CommandSpec("fence", _ADMIN, "POST /addresses/{name}/fence",
-                "Isolate a host from the cluster until it is unfenced.", (_ADDRESS,)),
+                "Isolate a host from the cluster until it is unfenced.", (_ADDRESS,),
+                details="The host keeps running. A host cannot fence itself."),
     CommandSpec("unfence", _ADMIN, "POST /addresses/{name}/unfence",
                 "Allow a fenced host to rejoin the cluster.", (_ADDRESS,)),
     CommandSpec("absent", _ADMIN, "POST /addresses/{name}/absent",
                 "Declare that a host is switched off, so that the quorum does not count it.",
-                (_ADDRESS,)),
+                (_ADDRESS,), details="The declaration ends when the host returns."),
     CommandSpec("recover_quorum", _ADMIN, "POST /recover-quorum",
-                "Continue with the reachable directors after a majority is switched off or lost."),
+                "Continue with the reachable directors after a majority is switched off or lost.",
+                details="Switch the missing hosts off first."),
     CommandSpec("promote", _ADMIN, "POST /addresses/{name}/promote",
                 "Make a member a director, in a star or in NATS mode.", (_ADDRESS,), is_slow=True),
     CommandSpec("demote", _ADMIN, "POST /addresses/{name}/demote",
@@ -265,22 +312,25 @@ _ROWS: Final = (
     # --- host maintenance
     CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
                 "Return the installed and running versions on a host, and what needs a restart.",
-                (_ADDRESS,), results.VersionsBody),
+                (_ADDRESS,), results.VersionsBody, routing=Routing.NAMED_HOST),
     CommandSpec("check_configuration", _ADMIN, "POST /addresses/{name}/check",
-                "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody, is_slow=True),
+                "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody, is_slow=True,
+                routing=Routing.NAMED_HOST),
     CommandSpec("reread_configuration", _ADMIN, "POST /addresses/{name}/reread",
                 "Reread a supervisord's configuration, and return the changes without applying "
                 "them.",
-                (_ADDRESS,), results.RereadBody),
+                (_ADDRESS,), results.RereadBody, routing=Routing.NAMED_HOST),
     CommandSpec("update_groups", _ADMIN, "POST /addresses/{name}/update",
                 "Start applying the changes that `reread_configuration` returned.",
-                (_ADDRESS, _DIGEST), results.UpdateBody, is_asynchronous=True),
+                (_ADDRESS, _DIGEST), results.UpdateBody, is_asynchronous=True,
+                routing=Routing.NAMED_HOST,
+                details="The call fails if they are outdated, and never applies them twice."),
     CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
                 "Return the progress of the last update on a host.",
-                (_ADDRESS,), results.UpdateBody),
+                (_ADDRESS,), results.UpdateBody, routing=Routing.NAMED_HOST),
     CommandSpec("change_log_level", _ADMIN, "POST /loglevel",
                 "Set the log level of a host's agent, until that agent restarts.",
-                (_LEVEL, _AGENT)),
+                (_LEVEL, _AGENT), routing=Routing.NAMED_HOST),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
                 "Return the status of all applications.", (), list[results.ApplicationBody]),
@@ -296,13 +346,16 @@ _ROWS: Final = (
                 "Start an application, following its start sequence.",
                 (_STRATEGY, _APPLICATION, _WAIT)),
     CommandSpec("stop_application", _OPERATE, "POST /applications/{name}/stop",
-                "Stop an application, following its stop sequence.", (_APPLICATION, _WAIT)),
+                "Stop an application, following its stop sequence.", (_APPLICATION, _WAIT),
+                is_stop=True),
     CommandSpec("restart_application", _OPERATE, "POST /applications/{name}/restart",
                 "Stop an application, then start it.", (_STRATEGY, _APPLICATION, _WAIT)),
     CommandSpec("restart_sequence", _OPERATE, "POST /start-all",
-                "Start all applications that have a start sequence, in that sequence.", (_WAIT,)),
+                "Start all applications that have a start sequence, in that sequence.", (_WAIT,),
+                details="Running processes are not restarted."),
     CommandSpec("stop_all_applications", _OPERATE, "POST /stop-all",
-                "Stop all managed applications, following their stop sequence.", (_WAIT,)),
+                "Stop all managed applications, following their stop sequence.", (_WAIT,),
+                is_stop=True),
     # --- processes
     CommandSpec("get_all_process_info", _WATCH, "GET /processes",
                 "Return the status of all processes.", (), list[results.ProcessBody]),
@@ -316,14 +369,15 @@ _ROWS: Final = (
                 "Return a process's exit code, signal, run time and restart count on each host.",
                 (_PROCESSES,), list[results.FactsBody]),
     CommandSpec("why", _WATCH, "GET /processes/{namespec}/why",
-                "Explain the state and the placement of a process.", (_PROCESS,), results.WhyBody),
+                "Explain the state and the placement of a process.", (_PROCESS,), results.WhyBody,
+                secret_keys=("arguments",)),
     CommandSpec("tail_process", _VIEW, "GET /processes/{namespec}/tail",
                 "Return the end of the log of a process.",
-                (_PROCESS, _WHERE, _CHANNEL, _LENGTH), str),
+                (_PROCESS, _WHERE, _CHANNEL, _LENGTH), str, routing=Routing.NAMED_HOST),
     CommandSpec("read_output", _VIEW, "GET /processes/{namespec}/output",
                 "Return part of the log of a process, starting at a byte offset.",
                 (_PROCESS, _WHERE, _CHANNEL, _OFFSET, replace(_LENGTH, default=OUTPUT_BYTES_MAX),
-                 _FILE), results.OutputBody),
+                 _FILE), results.OutputBody, routing=Routing.NAMED_HOST),
     CommandSpec("start_process", _OPERATE, "POST /processes/{namespec}/start",
                 "Start processes on hosts that their rules allow, using the starting strategy.",
                 (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
@@ -331,9 +385,10 @@ _ROWS: Final = (
                 "Start the first matching process that is down and can start, and return its name.",
                 (_STRATEGY, _PATTERN, _ARGS, _WAIT), str),
     CommandSpec("start_args", _OPERATE, "POST /processes/{namespec}/start-here",
-                "Start processes on the host that receives the call.", (_PROCESSES, _ARGS, _WAIT)),
+                "Start processes on the host that receives the call.", (_PROCESSES, _ARGS, _WAIT),
+                routing=Routing.LOCAL),
     CommandSpec("stop_process", _OPERATE, "POST /processes/{namespec}/stop",
-                "Stop processes wherever they run.", (_PROCESSES, _WAIT)),
+                "Stop processes wherever they run.", (_PROCESSES, _WAIT), is_stop=True),
     CommandSpec("restart_process", _OPERATE, "POST /processes/{namespec}/restart",
                 "Stop processes, then start them.", (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
     CommandSpec("rolling_restart", _OPERATE, "POST /processes/{namespec}/rolling-restart",
@@ -342,7 +397,7 @@ _ROWS: Final = (
     CommandSpec("start_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/start",
                 "Start processes on one host.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
     CommandSpec("stop_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/stop",
-                "Stop processes on one host only.", (_PROCESSES, _TARGET, _WAIT)),
+                "Stop processes on one host only.", (_PROCESSES, _TARGET, _WAIT), is_stop=True),
     CommandSpec("restart_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/restart",
                 "Restart processes on one host only.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
     CommandSpec("move_process", _OPERATE, "POST /processes/{namespec}/move",
@@ -354,7 +409,8 @@ _ROWS: Final = (
     CommandSpec("enable", _OPERATE, "POST /processes/{namespec}/enable",
                 "Allow processes to be started again.", (_PROCESSES,)),
     CommandSpec("disable", _OPERATE, "POST /processes/{namespec}/disable",
-                "Prevent processes from being started until they are enabled.", (_PROCESSES,)),
+                "Prevent processes from being started until they are enabled.", (_PROCESSES,),
+                details="This does not stop them."),
     # --- dry runs
     CommandSpec("plan_start", _WATCH, "GET /plans/start/{name}",
                 "Preview the steps of a start, without changing anything.",
@@ -394,11 +450,14 @@ _ROWS: Final = (
     # --- the HTTP server
     CommandSpec("get_hooks", _VIEW, "GET /hooks",
                 "Return the notification hooks of this host with their delivery counts.",
-                (), list[results.HookBody]),
+                (), list[results.HookBody], routing=Routing.LOCAL),
     CommandSpec("test_hook", _ADMIN, "POST /hooks/{name}/test",
-                "Send a test message through a notification hook.", (_HOOK,), is_slow=True),
+                "Send a test message through a notification hook.", (_HOOK,), is_slow=True,
+                routing=Routing.LOCAL),
     CommandSpec("open_session", _ADMIN, "",
-                "Create a one-time sign-in link for the web UI.", (_ROLE, _USER), str),
+                "Create a one-time sign-in link for the web UI.", (_ROLE, _USER), str,
+                routing=Routing.LOCAL,
+                details="It expires after a minute. Only the Unix socket allows this call."),
 )
 # fmt: on
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, get_args
 
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.inputs import (
@@ -23,6 +23,9 @@ from supvisors.core.protocol.inputs import (
     TapRecord,
 )
 from supvisors.core.protocol.messages import (
+    ActionWithNames,
+    ActionWithOneName,
+    ActionWithoutName,
     Backup,
     Batch,
     Call,
@@ -97,27 +100,12 @@ ADDRESS_NAME: Final = re.compile(r"\w[\w.-]{0,252}|[0-9a-f:.]*:[0-9a-f:.]{1,43}"
 _MAC_ADDRESS: Final = re.compile(r"[0-9a-f:.]{0,64}")
 #: The highest `internal_port`, because the liveness probe listens four ports above it.
 PORT_MAX: Final = 65_531
-#: By action, how many processes, applications or addresses a request names; -1 for one or more.
-_NAME_COUNTS: Final = {
-    "start_application": 1,
-    "stop_application": 1,
-    "restart_application": 1,
-    "start_process": -1,
-    "restart_process": -1,
-    "rolling_restart": -1,
-    "stop_process": -1,
-    "move": -1,
-    "keep": -1,
-    "enable": -1,
-    "disable": -1,
-    "promote": 1,
-    "demote": 1,
-    "drain": 1,
-    "undrain": 1,
-    "add_address": 1,
-    "remove_address": -1,
-    "replace_address": 1,
-}
+#: The actions that allow no name, one name, and several names.
+_ACTIONS_BY_NAME_COUNT: Final = (
+    get_args(ActionWithoutName),
+    get_args(ActionWithOneName) + get_args(ActionWithNames),
+    get_args(ActionWithNames),
+)
 
 
 class InvalidValueError(Exception):
@@ -279,8 +267,7 @@ def _check_request(request: Request) -> None:
     check_range(request.at_a_time)
     check_names("a name in a request", *request.names, request.console or "none")
     check_texts(request.pattern)
-    expected_count = _NAME_COUNTS.get(request.action, 0)
-    if len(request.names) != expected_count and not (expected_count < 0 and request.names):
+    if request.action not in _ACTIONS_BY_NAME_COUNT[min(len(request.names), 2)]:
         raise InvalidValueError(
             f"wrong number of names ({len(request.names)}) for {request.action}"
         )

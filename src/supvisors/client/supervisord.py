@@ -90,7 +90,7 @@ class AgentClient(CommandMethods):
 
     def _call(self, name: str, *params: Any) -> Any:
         spec = SPECS[name]
-        values = {each.name: value for each, value in zip(spec.parameters, params, strict=True)}
+        values = spec.by_name(params)
         if "offset" in values:  # the integers of XML-RPC have only 32 bits
             values["offset"] = str(values["offset"])
         is_slow = values.get("wait", spec.is_slow)

@@ -7,20 +7,18 @@ invalid command is rejected with a Supervisor fault and a message that lists the
 from __future__ import annotations
 
 import dataclasses
-import inspect
 import json
 from unittest.mock import ANY
 
 import pytest
 from supervisor.xmlrpc import Faults
 
-from supvisors.agent.handlers import API_VERSION, COMMANDS, CommandRejectedError, Immediate, perform
+from supvisors.agent.handlers import API_VERSION, CommandRejectedError, Immediate, perform
 from supvisors.core import ClusterView
 from supvisors.core.protocol.inputs import SetAbsence, SetFence
 from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.view import Intent, PlanStatus
 from supvisors.domain.model import AddressState, AddressStatus
-from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.wire import body_as_dict
 from tests.agent.handlers.contexts import (
     ALPHA,
@@ -405,15 +403,3 @@ def test_unknown_host_error_truncates_the_list_of_known_hosts() -> None:
         perform(context_for(VIEW, addresses=addresses), "get_address_info", ["x"])
     known = ", ".join(f"host_{n:02}" for n in range(8))
     assert error.value.text == f"no host is named 'x'; known: {known} …"
-
-
-def test_xml_rpc_interface_has_every_command_with_the_same_parameter_count() -> None:
-    """The plugin cannot import the command table, so this test keeps the two in sync."""
-    offered = {
-        name: len(inspect.signature(method).parameters)
-        for name, method in vars(SupvisorsRPCInterface).items()
-        if not name.startswith("_")
-    }
-    assert offered == {
-        name: len(inspect.signature(command).parameters) for name, command in COMMANDS.items()
-    }

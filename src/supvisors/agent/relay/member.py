@@ -19,9 +19,9 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers.health import with_member_warnings
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
-from supvisors.agent.relay.service import OWN_COMMANDS, UNKNOWN_OUTCOME
+from supvisors.agent.relay.service import UNKNOWN_OUTCOME
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
-from supvisors.api.table import ROUTED
+from supvisors.api.table import ROUTED, CommandSpec, Routing
 from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import REQUEST_BYTES_MAX
 from supvisors.core.operators.waiting import LIMIT_S
@@ -31,18 +31,6 @@ from supvisors.core.view import ReachableDirector
 QUERY_TIMEOUT_S: Final = 8.0
 #: After this time without a response to a command, the member asks for the response at every tick.
 AWAIT_S: Final = 2.0
-#: The commands that concern one host, and the index of the parameter that names the host.
-_ADDRESS_POSITIONS: Final = {
-    "tail_process": 1,
-    "read_output": 1,
-    "get_host_statistics": 0,
-    "get_process_statistics": 0,
-    "get_versions": 0,
-    "check_configuration": 0,
-    "reread_configuration": 0,
-    "update_groups": 0,
-    "get_update": 0,
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +86,7 @@ class MemberCommands:
         spec = ROUTED.get(call.method)
         director = self._follower.director()
         is_plain = all(isinstance(param, str | int) for param in call.params)
-        if spec is None or not is_plain or self._is_local(call):
+        if spec is None or not is_plain or self._is_local(spec, call):
             self._run_locally(call)
         elif spec.is_mutating and self._is_removed():
             name = self._address
@@ -151,16 +139,14 @@ class MemberCommands:
         stream = self._stream()
         return msgspec.structs.replace(summary, address=address, stream=stream, **fields)
 
-    def _is_local(self, call: Invocation) -> bool:
-        if call.method == "change_log_level":
-            return all(address in ("", self._address) for address in call.params[1:])
-        position = _ADDRESS_POSITIONS.get(call.method)
-        if position is None or len(call.params) <= position:
-            return call.method in OWN_COMMANDS
-        address = call.params[position]
-        if address == "" and position:
-            return self._runs_here(str(call.params[0]))
-        return address == self._address
+    def _is_local(self, spec: CommandSpec, call: Invocation) -> bool:
+        if spec.routing is not Routing.NAMED_HOST:
+            return spec.routing is Routing.LOCAL
+        values = spec.by_name(call.params)
+        address = values.get("address", values.get("name"))
+        if address == "" and "namespec" in values:
+            return self._runs_here(str(values["namespec"]))
+        return address in ("", self._address)
 
     def _forward(self, call: Invocation, director: ReachableDirector, *, acts: bool) -> None:
         params: list[Any] = list(call.params)

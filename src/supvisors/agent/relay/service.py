@@ -34,7 +34,7 @@ from supvisors.agent.relay.messages import (
 from supvisors.agent.throttle import Throttle
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
-from supvisors.api.table import ROUTED
+from supvisors.api.table import ROUTED, Routing
 from supvisors.base.plain_text import printable
 from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import RESPONSE_BYTES_MAX
@@ -46,19 +46,6 @@ from supvisors.publisher.service import EventService
 from supvisors.system.clock import wall_clock_ms
 from supvisors.wire.requests import PAGE_RECORDS_MAX
 
-#: The commands that concern only the host that receives them. A member runs them itself.
-OWN_COMMANDS: Final = frozenset(
-    {
-        "get_api_version",
-        "get_strategies",
-        "start_args",
-        "get_statistics_history",
-        "get_availability",
-        "get_hooks",
-        "test_hook",
-        "open_session",
-    }
-)
 #: The fraction of CPU time for snapshots and journal pages.
 FEED_SHARE: Final = 0.25
 #: The maximum number of queued requests from one member.
@@ -263,7 +250,7 @@ class RelayService:
         spec = ROUTED.get(request.method)
         reply = partial(_reply, respond)
         is_admitted = self._standing(member) is Standing.ADMITTED
-        if spec is None or spec.name in OWN_COMMANDS:
+        if spec is None or spec.routing is Routing.LOCAL:
             text = (
                 f"{self._address} does not accept '{request.method}' from hosts that cannot become "
                 "master. Hint: check that both hosts run the same Supvisors version"

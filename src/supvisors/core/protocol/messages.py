@@ -448,14 +448,29 @@ class LastKnown:
     health: tuple[HealthStatus, ...] = ()
 
 
-#: The requests that reach the master.
-RequestAction = Literal[
-    "start_application",
-    "stop_application",
-    "restart_application",
+#: The requests that reach the master, by the number of `names` that they carry.
+ActionWithoutName = Literal[
     "restart_sequence",
     "stop_all_applications",
     "start_any_process",
+    "conciliate",
+    "restart",
+    "shutdown",
+    "apply_rules",
+    "restore",
+]
+ActionWithOneName = Literal[
+    "start_application",
+    "stop_application",
+    "restart_application",
+    "drain",
+    "undrain",
+    "promote",
+    "demote",
+    "add_address",
+    "replace_address",
+]
+ActionWithNames = Literal[
     "start_process",
     "restart_process",
     "stop_process",
@@ -464,19 +479,9 @@ RequestAction = Literal[
     "keep",
     "enable",
     "disable",
-    "conciliate",
-    "drain",
-    "undrain",
-    "restart",
-    "shutdown",
-    "promote",
-    "demote",
-    "apply_rules",
-    "restore",
-    "add_address",
     "remove_address",
-    "replace_address",
 ]
+RequestAction = Literal[ActionWithoutName, ActionWithOneName, ActionWithNames]
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,9 +15,7 @@ from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
 from supvisors.base.plain_text import in_xml
-from supvisors.base.removed import removal_message
-from supvisors.plugin.rpc.access import RpcAccess
-from supvisors.plugin.rpc.callers import caller_name, cross_site_problem
+from supvisors.plugin.rpc.callers import caller_name
 from supvisors.plugin.rpc.responses import fault
 
 #: The timeout for an ordinary call.
@@ -150,59 +148,6 @@ class PendingCalls:
         for channel in self._socket_map().values():
             if isinstance(channel, deferring_http_channel) and channel.delay:
                 channel.last_writable_check = 0
-
-
-class ForwardingNamespace:
-    """The base class of the generated XML-RPC methods. It checks access and forwards each call.
-
-    Every method is listed on every HTTP server, including those on which calling it is forbidden.
-
-    Args:
-        access: the policy of the HTTP server that this instance belongs to.
-    """
-
-    def __init__(self, calls: PendingCalls, access: RpcAccess) -> None:
-        self._calls = calls
-        self._access = access
-
-    def __getattr__(self, name: str) -> object:
-        """Reject a removed method with a fault that names its replacement."""
-        if message := removal_message("command", name):
-            raise fault(Faults.UNKNOWN_METHOD, message)
-        raise AttributeError(name)
-
-    def _forward(
-        self,
-        method: str,
-        params: tuple[Any, ...],
-        *,
-        required_role: str,
-        wait: Any = False,
-        unix_only: bool = False,
-    ) -> Any:
-        """Forward a call to the agent, and return Supervisor's deferred response.
-
-        Args:
-            required_role: the role of the command in `api/table.py`. Any role other than `watch`
-                needs full access.
-            wait: whether the call gets the long timeout.
-            unix_only: whether the method is available only through the unix socket.
-
-        Raises:
-            RPCError: the call is forbidden, or cannot be sent to the agent.
-        """
-        problem = cross_site_problem() or self._access.denial_reason(
-            is_privileged=required_role != "watch"
-        )
-        if not problem and unix_only and not self._access.is_unix:
-            problem = (
-                "this method is available only through [unix_http_server]. Hint: add that section "
-                "and set serverurl in [supervisorctl] to its socket, or sign in with a token from "
-                "'supvisors tokens add'"
-            )
-        if problem:
-            raise fault(Faults.FAILED, f"{method} is refused: {problem}")
-        return self._calls.forward(method, params, wait=bool(wait), role=self._access.role)
 
 
 def marshallable(value: Any) -> Any:
