@@ -102,6 +102,7 @@ STATUS: dict[str, Any] = {
     "cluster_health": "Down",
     "application_health": {"station": "Down", "survey": "Healthy"},
     "problems": [],
+    "application_copies": {"station": {"running": 1, "expected": 2}, "survey": {"running": 0}},
     "copies": {
         "station:camera": {
             "running": 1,
@@ -138,9 +139,9 @@ def test_a_full_status_shows_all_tables_and_warnings() -> None:
         "beta   SILENT       0 %  42 s ago   drained",
         "gamma  UNKNOWN      0 %  never",
         "",
-        "APPLICATION  HEALTH   STATE    FAILURES",
-        "station      Down     RUNNING  major, minor",
-        "survey       Healthy  STOPPED",
+        "APPLICATION  HEALTH   STATE    COPIES  FAILURES",
+        "station      Down     RUNNING  1/2     major, minor",
+        "survey       Healthy  STOPPED  0",
         "",
         "PROCESS         STATE     COPIES  HOST   PID          UPTIME",
         "station:camera  RUNNING   1/1     alpha  812  1 day, 1:00:05  disabled",
@@ -231,7 +232,7 @@ def test_last_seen_shows_the_age_of_the_latest_tick(age_ms: int, expected_text: 
 def test_application_with_only_a_minor_failure_is_shown_as_minor() -> None:
     status = changed()
     status["applications"][0]["major_failure"] = False
-    assert shown(status)[8] == "station      Down     RUNNING  minor"
+    assert shown(status)[8] == "station      Down     RUNNING  1/2     minor"
 
 
 def test_control_characters_and_markup_in_names_are_shown_literally() -> None:

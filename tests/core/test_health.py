@@ -14,6 +14,7 @@ import pytest
 
 from supvisors.agent.handlers import Deferred, Immediate, perform
 from supvisors.agent.handlers.health import health_fields, with_member_warnings
+from supvisors.agent.handlers.queries import cluster_summary
 from supvisors.api.table import SPECS
 from supvisors.core import Core
 from supvisors.core.explain.health import PROBLEMS_MAX, PROCESSES_MAX
@@ -46,7 +47,18 @@ Step = Callable[[ExecutingCluster], object]
 def fields_of(core: Core) -> dict[str, Any]:
     found = health_fields(core.view())
     assert health_fields(core.brief_view()) == found
+    counts_of(core)
     return found
+
+
+def counts_of(core: Core) -> object:
+    """Return the copies of shop, after checking that the status and the summary agree."""
+    status: Any = perform(context_for(core.view(), core.rules), "get_status", [])
+    summary = cluster_summary(core.brief_view(), core.rules, "")
+    assert summary.application_copies == status["application_copies"]
+    running = sum(each["running"] for each in status["copies"].values())
+    assert sum(each["running"] for each in summary.application_copies.values()) == running
+    return summary.application_copies.get("shop")
 
 
 def levels(fields: dict[str, Any]) -> tuple[str, str]:
@@ -438,6 +450,28 @@ def test_problems_and_their_processes_are_bounded() -> None:
         cluster.report_states(name, "alpha", S.STARTING, S.BACKOFF, S.FATAL)
     problems = fields_of(cluster.core)["problems"]
     assert (len(problems), problems[-1]["title"]) == (PROBLEMS_MAX, "6 more problems")
+
+
+@pytest.mark.parametrize(
+    ("name", "running", "expected"),
+    [
+        ("everything runs", 2, 2),
+        ("application stopped", 0, 0),
+        ("optional process stopped", 1, 1),
+        ("job completed", 1, 1),
+        ("required replica exited with an expected code", 2, 3),
+        ("optional replica crashed and was stopped", 2, 2),
+    ],
+)
+def test_application_counts_the_copies_that_run_and_should_run(
+    name: str, running: int, expected: int
+) -> None:
+    case = CASES[name]
+    cluster = started(db=case.db, web=case.web)
+    for step in case.steps:
+        step(cluster)
+        cluster.seconds(3)
+    assert counts_of(cluster.nodes["alpha"].core) == {"running": running, "expected": expected}
 
 
 def test_summary_does_not_diagnose_processes_that_run(monkeypatch: pytest.MonkeyPatch) -> None:

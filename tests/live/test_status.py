@@ -91,7 +91,7 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
     address = next(line for line in lines if line.startswith("alpha "))
     assert address.startswith("alpha RUNNING 0 % ")
     assert address.endswith(" s ago master")
-    assert "camera Healthy RUNNING" in lines
+    assert "camera Healthy RUNNING 1" in lines
     assert lines[-1].startswith(f"camera:camera RUNNING 1 alpha {shared.info('camera')['pid']} 0:")
     for words in ("--all", "supvisors"):
         assert "supvisors:supvisors" in run("status", words, "-c", shared.conf).stdout

@@ -15,6 +15,8 @@ import pytest
 from playwright.sync_api import Browser, BrowserContext, expect
 
 from tests.architecture.tree import ROOT
+from tests.cli.harness import COMMAND
+from tests.cli.top.harness import terminal
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.ui.browser import SMALL_TARGETS, VIEWS, Tab, profile
@@ -215,6 +217,26 @@ def test_availability_bars_show_how_each_application_fared(
     expect(tab.main).to_contain_text(re.compile("Availability, last 24 hours: down .*healthy"))
     expect(tab.main.locator(".availability .down").first).to_be_visible()
     expect(tab.main.locator(".availability")).to_have_text(re.compile(r"^\d\d?(\.\d+)? %$"))
+
+
+@pytest.mark.needs("chromium", "npm", "tmux")
+def test_web_ui_top_and_status_show_the_same_copies(
+    context: BrowserContext, demo: RunningDemo
+) -> None:
+    """Cover a finished init job, a stopped and a failed program, and replicas."""
+    conf = demo.find(r" -c (\S+)")
+    tab = Tab(context, demo.link, "applications")
+    with terminal() as top:
+        top.run_top("-c", conf)
+        top.press("ga")
+        for name, copies in {"shop": "3/3", "office": "0/1", "station": "3/3"}.items():
+            tab.go("applications")
+            expect(tab.row(name).get_by_role("gridcell", name=copies, exact=True)).to_be_visible()
+            tab.go(f"application?name={name}")
+            expect(tab.main.locator(".start-progress")).to_have_text(f"{copies} running")
+            top.wait(f"^  {name} .* {copies} ")
+            status = subprocess.check_output([*COMMAND, "status", "-c", conf], text=True)
+            assert re.search(rf"^{name} .* {copies}\b", status, re.M), status
 
 
 def test_success_fades_and_failure_stays(context: BrowserContext, demo: RunningDemo) -> None:

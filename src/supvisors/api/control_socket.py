@@ -68,6 +68,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
         problems: the warnings grouped by cause, each a `ClusterProblemBody`, the worst first.
         managed: the applications that the rules file defines.
         copies: a `CopyCountsBody` by namespec, for the processes with unusual numbers.
+        application_copies: a `CopyCountsBody` for each application, by name.
     """
 
     address: str = ""
@@ -87,6 +88,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     problems: list[dict[str, Any]] = []
     managed: tuple[str, ...] = ()
     copies: dict[str, Any] = {}
+    application_copies: dict[str, Any] = {}
 
 
 class SummaryUpdate(msgspec.Struct, frozen=True, tag="summary"):

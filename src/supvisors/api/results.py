@@ -132,25 +132,24 @@ class CopyBody(TypedDict):
     started_ms: int
 
 
-class CopiesBody(TypedDict):
-    """How many copies of a process are RUNNING, and how many are expected, if that is known.
+class CopyCountsBody(TypedDict):
+    """How many copies are RUNNING, and how many are expected, if that is known.
 
-    `hosts` lists the copies that are starting, running or stopping, unless there are more than 5.
+    An application has the sums over its processes. A process without an expected number, such as an
+    init job, adds its RUNNING copies to both. An application without rules has no `expected`.
     """
 
     running: int
     expected: NotRequired[int]
-    hosts: list[CopyBody]
 
 
-class CopyCountsBody(TypedDict):
-    """The numbers of `CopiesBody` that do not follow from the status of a process.
+class CopiesBody(CopyCountsBody):
+    """The copies of a process.
 
-    `running` is given only if some of the copies in `addresses` are RUNNING and others are not.
+    `hosts` lists the copies that are starting, running or stopping, unless there are more than 5.
     """
 
-    expected: NotRequired[int]
-    running: NotRequired[int]
+    hosts: list[CopyBody]
 
 
 class AffectedProcessBody(TypedDict):
@@ -209,6 +208,7 @@ class StatusBody(TypedDict):
     cluster_health: HealthLevelName
     application_health: dict[str, HealthLevelName]
     problems: list[ClusterProblemBody]
+    application_copies: dict[str, CopyCountsBody]
     copies: dict[str, CopiesBody]
     now_ms: int
     cluster: NotRequired[ClusterBody]
@@ -229,6 +229,7 @@ class SummaryBody(TypedDict):
     plans: list[PlanBody]
     intents: list[IntentBody]
     managed: list[str]
+    application_copies: dict[str, CopyCountsBody]
     copies: dict[str, CopyCountsBody]
     conflicts: list[str]
     fenced: list[str]

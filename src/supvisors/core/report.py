@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -300,6 +301,18 @@ class SelfReport:
             self._processes.health(),
         )
 
+    def _needs_counting(self, process: Process) -> bool:
+        """Return whether a process's status may not show how many copies run and should run."""
+        if not process.managed:
+            return process.has_mixed_states
+        rule = process.rule
+        if not rule.single:
+            return True
+        if process.present:
+            return len(process.present) > 1 or not process.running_count
+        is_sequenced = rule.start_sequence > 0 and not rule.wait_exit
+        return is_sequenced and self._processes.rule_of(process.group).start_sequence > 0
+
     def view(self, *, is_brief: bool = False) -> ClusterView:
         """Return the whole cluster state, or with `is_brief` the part for `Core.brief_view`."""
         now = self._clock.now
@@ -317,8 +330,11 @@ class SelfReport:
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)
         counted = listed or in_order(
-            views.irregular().union(filter(_needs_counting, self._processes.unsorted()))
+            views.irregular().union(filter(self._needs_counting, self._processes.unsorted()))
         )
+        running: defaultdict[str, int] = defaultdict(int)
+        for process in self._processes.unsorted():
+            running[process.group] += process.running_count
         return ClusterView(
             self._system_state.status,
             master.name if master is not None else None,
@@ -348,6 +364,7 @@ class SelfReport:
             directors=self._directors.names,
             lease=self.lease(),
             labelled=self._orchestrator.slots.labelled,
+            running=running,
             health=self._processes.health(),
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             findings=findings,
@@ -396,10 +413,3 @@ class SelfReport:
             if address.state is AddressState.RUNNING:
                 digests = self.digests if address.heartbeat is None else address.heartbeat.digests
                 yield address.name, digests.rules
-
-
-def _needs_counting(process: Process) -> bool:
-    """Return whether the status of a process may not show how many copies run and should run."""
-    if not process.managed:
-        return process.has_mixed_states
-    return len(process.present) > 1 or not process.rule.single

@@ -148,6 +148,7 @@ class ClusterView:
         heartbeats_ms: the remote and the local time of each host's last heartbeat, in POSIX ms.
             Those in `addresses` are as old as the last publication.
         is_current: this agent has a master and that master's table.
+        running: the number of RUNNING copies of processes, by application.
     """
 
     supvisors: SupvisorsStatus
@@ -181,6 +182,7 @@ class ClusterView:
     findings: tuple[Finding, ...] = ()
     heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     is_current: bool = False
+    running: Mapping[str, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,12 +65,12 @@ const partlyHeld = computed(
 /** Returns whether a start could add a copy of a process. */
 function lacksCopy(namespec: string): boolean {
   const present = placesOf(namespec).length;
-  return present < (copiesOf(namespec).wanted || 1) || partlyHeld.value.has(namespec);
+  return present < (copiesOf(namespec).expected || 1) || partlyHeld.value.has(namespec);
 }
 
 /** Returns whether a stop has an effect. For a process that is due to start, it prevents that. */
 const canStop = (namespec: string) =>
-  placesOf(namespec).length > 0 || !!copiesOf(namespec).wanted || planned.value.has(namespec);
+  placesOf(namespec).length > 0 || !!copiesOf(namespec).expected || planned.value.has(namespec);
 
 function disabledProcessReason(namespec: string): string | false {
   return (
@@ -104,7 +104,7 @@ function moveAction(namespec: string): Untitled {
       (!places.length && NOT_RUNNING) ||
       (!managed.value.has(namespec.split(":")[0] ?? "") &&
         "the process is not in the rules file") ||
-      (Math.max(places.length, copiesOf(namespec).wanted ?? 0) > 1 &&
+      (Math.max(places.length, copiesOf(namespec).expected ?? 0) > 1 &&
         "the process has several copies"),
   };
 }
@@ -186,8 +186,8 @@ export function copyActions(namespec: string, address: string): Action[] {
   const absent = !isHere && `the process is not running on ${address}`;
   const cannotStart =
     disabledProcessReason(namespec) || (!isReachable(address) && `${address} is unreachable`);
-  const { wanted = 0 } = copiesOf(namespec);
-  const isSingle = wanted === 1 && !partlyHeld.value.has(namespec);
+  const { expected = 0 } = copiesOf(namespec);
+  const isSingle = expected === 1 && !partlyHeld.value.has(namespec);
   const isHeld = intents.value.has(`process ${namespec} ${address}`);
   const move = moveAction(namespec);
   const actions = about(`${namespec} on ${address}`, [
@@ -208,7 +208,7 @@ export function copyActions(namespec: string, address: string): Action[] {
     {
       label: "Stop",
       ...onHost("stop"),
-      off: (wanted < 2 || isHeld) && absent,
+      off: (expected < 2 || isHeld) && absent,
       consequence: "This copy stops. Other copies keep running.",
     },
   ]);
@@ -232,7 +232,7 @@ export function applicationActions(name: string, isManaged: boolean): Action[] {
   const idle = !names.some((each) => placesOf(each).length) && "the application is not running";
   const hasFinished = (each: string) => {
     const body = processes.peek(each)?.body;
-    return body?.statename === "EXITED" && body.expected_exit && !copiesOf(each).wanted;
+    return body?.statename === "EXITED" && body.expected_exit && !copiesOf(each).expected;
   };
   const isComplete = !idle && names.every((each) => !lacksCopy(each) || hasFinished(each));
   const actions = about(name, [

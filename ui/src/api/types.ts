@@ -92,6 +92,7 @@ export interface Intent {
   why: string;
 }
 
+export type Copies = { running: number; expected?: number };
 export type HealthStatus = "Healthy" | "Progressing" | "Degraded" | "Down";
 
 export interface ClusterProblem {
@@ -122,7 +123,8 @@ export interface ClusterSummary {
   /** The applications that the rules file defines. */
   managed: string[];
   /** By namespec. A managed process that is not listed has as many copies as it should. */
-  copies: Record<string, { expected?: number; running?: number }>;
+  copies: Record<string, Copies>;
+  application_copies: Record<string, Copies>;
   conflicts: string[];
   fenced: string[];
   absent: string[];

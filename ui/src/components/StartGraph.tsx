@@ -64,8 +64,15 @@ const TONE_WORDS: [Tone, string][] = [
   ["rest", "stopped"],
 ];
 
+interface ProgressProps {
+  names: string[];
+  reasons: Reasons;
+  /** Replaces the numbers next to the bar. */
+  children?: ComponentChildren;
+}
+
 /** A bar of how many processes are ready, in progress, failed and stopped, with the numbers. */
-export function Progress({ names, reasons }: { names: string[]; reasons: Reasons }) {
+export function Progress({ names, reasons, children }: ProgressProps) {
   void revision.value;
   const tones = names.map((name) => progressTone(name, reasons));
   const parts = TONE_WORDS.map(([tone, word]) => ({
@@ -75,13 +82,13 @@ export function Progress({ names, reasons }: { names: string[]; reasons: Reasons
   })).filter(({ count }) => count);
   const text = parts.map(({ count, word }) => `${formatNumber(count)} ${word}`).join(", ");
   return (
-    <span class="start-progress" title={text}>
+    <span class="start-progress" title={children ? undefined : text}>
       <span class="start-bar">
         {parts.map(({ tone, count }) => (
           <span key={tone} class={`fill-${tone}`} style={{ flexGrow: count }} />
         ))}
       </span>
-      <span>{text}</span>
+      <span>{children ?? text}</span>
     </span>
   );
 }

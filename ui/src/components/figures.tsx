@@ -1,25 +1,31 @@
 // The table columns for copies, CPU and memory. An unknown figure is a dash, never 0.
+
+import type { Copies } from "../api/types";
 import { revision } from "../state/cluster";
-import type { Copies } from "../state/copies";
 import { formatNumber, size } from "../state/format";
 import { hostsOf, processMeter, usageOf } from "../state/usage";
 import type { Column } from "./DataTable";
 
 export const UNKNOWN = "—";
 
-export function copiesColumn(copiesOf: (name: string) => Copies): Column {
+export function copiesText(copies: Copies | undefined) {
+  if (!copies) return UNKNOWN;
+  const { running, expected } = copies;
+  if (expected === undefined) return formatNumber(running);
+  const text = `${formatNumber(running)}/${formatNumber(expected)}`;
+  return running === expected ? text : <b class="busy">{text}</b>;
+}
+
+export function copiesColumn(copiesOf: (name: string) => Copies | undefined): Column {
   return {
     id: "copies",
     title: "Copies",
     isNumber: true,
     cell: (name) => {
       void revision.value;
-      const { running, wanted } = copiesOf(name);
-      if (wanted === undefined) return formatNumber(running);
-      const text = `${formatNumber(running)}/${formatNumber(wanted)}`;
-      return running === wanted ? text : <b class="busy">{text}</b>;
+      return copiesText(copiesOf(name));
     },
-    rank: (name) => copiesOf(name).running,
+    rank: (name) => copiesOf(name)?.running,
   };
 }
 

@@ -29,6 +29,7 @@ const EMPTY_SUMMARY: ClusterSummary = {
   intents: [],
   managed: [],
   copies: {},
+  application_copies: {},
   conflicts: [],
   fenced: [],
   absent: [],

@@ -1,12 +1,7 @@
-// Counts the running and the wanted copies of processes, as `supvisors status` does.
+// The agent's counts of running and expected copies.
 import { computed } from "@preact/signals";
+import type { Copies } from "../api/types";
 import { clusterSummary, hosts, processes } from "./cluster";
-
-export interface Copies {
-  running: number;
-  /** Undefined if neither the rules nor an operator determine the number. */
-  wanted?: number;
-}
 
 export const isReachable = (host: string) => hosts.peek(host)?.statename === "RUNNING";
 
@@ -23,28 +18,20 @@ export const members = computed(() => {
   return found;
 });
 
-/** Returns the copies of a process. Those that were lost with a host are not in `addresses`. */
+/** Returns the copies of a process. The summary omits those that follow from its status. */
 export function copiesOf(name: string): Copies {
   const body = processes.peek(name)?.body;
   if (!body) return { running: 0 };
-  const { copies } = clusterSummary.value;
-  const usual = (managed.value.has(body.application_name) && body.addresses.length) || undefined;
-  const { expected, running } = copies[name] ?? { expected: usual };
+  const { length } = body.addresses;
+  const running = body.statename === "RUNNING" ? length : 0;
+  const listed = clusterSummary.value.copies[name];
   // The summary may be older than the status, so it can only lower the count.
-  const present = body.statename === "RUNNING" ? body.addresses.length : 0;
-  return { running: Math.min(running ?? present, present), wanted: expected };
+  if (listed) return { ...listed, running: Math.min(listed.running, running) };
+  return { running, expected: (managed.value.has(body.application_name) && length) || undefined };
 }
 
-/** Returns the sum over an application. If no number is expected, the current one is used. */
-export function copiesIn(application: string): Copies {
-  const total: Copies = { running: 0 };
-  let unruled = 0;
-  for (const name of members.value.get(application) ?? []) {
-    const { running, wanted } = copiesOf(name);
-    total.running += running;
-    if (wanted === undefined) unruled += running;
-    else total.wanted = (total.wanted ?? 0) + wanted;
-  }
-  if (total.wanted !== undefined) total.wanted += unruled;
-  return total;
+/** Returns the copies of an application, unless the agent sees only a part of the cluster. */
+export function copiesIn(application: string): Copies | undefined {
+  const counts = clusterSummary.value.application_copies;
+  return Object.hasOwn(counts, application) ? counts[application] : undefined;
 }

@@ -15,10 +15,6 @@ import { exitText, toneOf, worstHealth } from "./format";
 import type { Table } from "./table";
 
 export interface Counts {
-  all: number;
-  running: number;
-  /** Processes that exited as expected. */
-  done: number;
   failed: number;
   /** Processes last seen on hosts that are now unreachable. */
   unreachable: number;
@@ -65,23 +61,19 @@ export const processCounts = computed(() => {
     for (const name of names) {
       const process = processes.get(name);
       if (!process) continue;
-      const { application_name, addresses, statename } = process.body;
+      const { application_name, addresses } = process.body;
       const counts = byApplication.get(application_name) ?? {
-        all: 0,
-        running: 0,
-        done: 0,
         failed: 0,
         unreachable: 0,
       };
-      if (!counts.all++) byApplication.set(application_name, counts);
+      byApplication.set(application_name, counts);
       if (down.size && addresses.length && addresses.every((host) => down.has(host)))
         counts.unreachable++;
-      else if (statename === "RUNNING") counts.running++;
       for (const host of addresses) byHost.set(host, (byHost.get(host) ?? 0) + 1);
       if (hasFailed(process)) {
         failed.push(name);
         counts.failed++;
-      } else if (statename === "EXITED") counts.done++;
+      }
     }
   });
   return { byHost, byApplication, failed };

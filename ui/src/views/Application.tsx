@@ -5,6 +5,7 @@ import { useCallback, useMemo } from "preact/hooks";
 import { ActionBar } from "../actions/ActionBar";
 import { applicationActions, builtInReason } from "../actions/catalogue";
 import { Availability } from "../components/Availability";
+import { copiesText } from "../components/figures";
 import { Cell, Grid } from "../components/Grid";
 import { HealthBadge } from "../components/HealthBadge";
 import {
@@ -18,6 +19,7 @@ import { Answered, Name, State } from "../components/text";
 import { WhatIf } from "../components/WhatIf";
 import { RuleText, Sheet } from "../detail/Panel";
 import { applications, processes, revision, rulesDigest } from "../state/cluster";
+import { copiesIn } from "../state/copies";
 import { pluralize } from "../state/format";
 import { buildGraph, type GraphNode, inStartOrder } from "../state/graph";
 import { useQuery } from "../state/query";
@@ -160,7 +162,9 @@ function OneApplication({ name }: { name: string }) {
             </span>
             <Failure name={name} />
           </p>
-          <Progress names={names} reasons={reasons} />
+          <Progress names={names} reasons={reasons}>
+            {copiesText(copiesIn(name))} running
+          </Progress>
         </div>
         <ActionBar
           place={`application:${name}`}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import Final
@@ -52,9 +53,9 @@ def copies(context: CommandContext) -> dict[str, CopiesBody]:
 def copy_counts(view: ClusterView, rules: RuleBook) -> dict[str, CopyCountsBody]:
     """Return those numbers of `copies` that a client cannot derive from the process statuses.
 
-    A process is left out if all its copies are RUNNING or none is, and if the number that should
-    run is the usual one: as many as there are for a managed process, and undetermined if there are
-    none or it is not managed. A host that sees only a part of the cluster returns nothing.
+    A managed process is left out if all its copies are RUNNING and expected, or if it has none and
+    no number is expected. Any other is left out unless only some of its copies are RUNNING. A host
+    that sees only a part of the cluster returns nothing.
     """
     if view.is_partial:
         return {}
@@ -67,18 +68,29 @@ def copy_counts(view: ClusterView, rules: RuleBook) -> dict[str, CopyCountsBody]
         is_mixed = 0 < running < len(present)
         is_managed = rules.is_managed(reports[0].info.group)
         expected = expectation.of(reports, set(present)) if is_managed else None
-        if is_mixed or (is_managed and expected != (len(present) or None)):
-            found[name] = _counts_body(expected, running if is_mixed else None)
+        is_usual = running == len(present) and expected == (running or None)
+        if is_mixed or (is_managed and not is_usual):
+            found[name] = {"running": running}
+            if expected is not None:
+                found[name]["expected"] = expected
     return found
 
 
-def _counts_body(expected: int | None, running: int | None) -> CopyCountsBody:
-    body: CopyCountsBody = {}
-    if expected is not None:
-        body["expected"] = expected
-    if running is not None:
-        body["running"] = running
-    return body
+def application_copies(
+    view: ClusterView, rules: RuleBook, counts: Mapping[str, CopyCountsBody]
+) -> dict[str, CopyCountsBody]:
+    """Return the sums for each application, given the result of `copies` or `copy_counts`."""
+    if view.is_partial:
+        return {}
+    expected = Counter(view.running)
+    for name, each in counts.items():
+        expected[name.partition(":")[0]] += each.get("expected", each["running"]) - each["running"]
+    return {
+        name: {"running": running, "expected": expected[name]}
+        if rules.is_managed(name)
+        else {"running": running}
+        for name, running in view.running.items()
+    }
 
 
 def _copy(report: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> CopyBody:

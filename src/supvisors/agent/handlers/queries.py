@@ -14,7 +14,7 @@ import msgspec
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
-from supvisors.agent.handlers.copies import copies, copy_counts
+from supvisors.agent.handlers.copies import application_copies, copies, copy_counts
 from supvisors.agent.handlers.health import health_fields
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
@@ -135,6 +135,7 @@ def get_history(context: CommandContext, seconds: int) -> object:
 
 def get_status(context: CommandContext) -> object:
     """Return a consistent snapshot of the whole cluster, including its warnings."""
+    counts = copies(context)
     return {
         "supvisors": get_supvisors_state(context),
         "master": get_master_address(context),
@@ -151,7 +152,8 @@ def get_status(context: CommandContext) -> object:
         "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
         **health_fields(context.view),
-        "copies": copies(context),
+        "copies": counts,
+        "application_copies": application_copies(context.view, context.rules, counts),
         "now_ms": time.time_ns() // NS_PER_MS,
         **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
     }
@@ -178,6 +180,7 @@ def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterS
 
     The event interface does not publish these parts of the cluster state.
     """
+    counts = copy_counts(view, rules)
     return ClusterSummary(
         address=view.local,
         agent=True,
@@ -194,7 +197,8 @@ def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterS
         stream=stream,
         rules=dict(view.rules).get(view.local, ""),
         managed=tuple(filter(rules.is_managed, (e.application_name for e in view.applications))),
-        copies=copy_counts(view, rules),
+        copies=counts,
+        application_copies=application_copies(view, rules, counts),
         **health_fields(view),
     )
 

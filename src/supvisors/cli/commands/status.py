@@ -25,7 +25,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, JsonOption, complete_address, namespec_of
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
-from supvisors.cli.show.health import health_text, is_health_shown, least_healthy_host
+from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
@@ -225,12 +225,13 @@ def show_status(
     )
     print_table(
         console,
-        ("APPLICATION", "HEALTH", "STATE", "FAILURES"),
+        ("APPLICATION", "HEALTH", "STATE", "COPIES", "FAILURES"),
         (
             (
                 printable(name := body["application_name"]),
                 _level_text(levels.get(name, "")),
                 state_text(body),
+                copies_text(found["application_copies"].get(name)),
                 _failures(body),
             )
             for body in found["applications"]
@@ -308,10 +309,7 @@ def _process_cells(
 
     Each row comes with the reason for the health that its state shows, or ''.
     """
-    count = Text(str(copies.get("running", "")))
-    if "expected" in copies:
-        style = "" if copies["running"] == copies["expected"] else BUSY
-        count = Text(f"{copies['running']}/{copies['expected']}", style)
+    count = copies_text(copies)
     names = {host: each["statename"] for host, each in health.items()}
     for copy in copies.get("hosts", ()):
         uptime = _uptime(now_ms - copy["started_ms"]) if copy["started_ms"] else ""

@@ -10,6 +10,7 @@ from typing import Final
 
 from rich.text import Text
 
+from supvisors.api.results import CopyCountsBody
 from supvisors.cli.show.console import BAD, BUSY
 
 #: The names of `model.FAILED_HEALTH`, the most serious first.
@@ -34,3 +35,13 @@ def least_healthy_host(statename: str, health_by_host: Mapping[str, str]) -> str
 def health_text(statename: str, health: str) -> Text:
     """Return a process state followed by the health in parentheses, in the colour of the health."""
     return Text(f"{statename} ({health.lower()})", BAD if health in FAILED_HEALTH_NAMES else BUSY)
+
+
+def copies_text(copies: CopyCountsBody | None) -> Text:
+    """Format the agent's count of running and expected copies; None means that it is unknown."""
+    if not copies:
+        return Text()
+    running = copies["running"]
+    if "expected" not in copies:
+        return Text(str(running))
+    return Text(f"{running}/{copies['expected']}", "" if running == copies["expected"] else BUSY)

@@ -63,6 +63,8 @@ def select(
         shown = {body["application_name"] for body in part["applications"]}
         levels = status["application_health"].items()
         part["application_health"] = {name: level for name, level in levels if name in shown}
+        counts = status["application_copies"].items()
+        part["application_copies"] = {name: each for name, each in counts if name in shown}
     kept = set(map(namespec_of, part["processes"]))
     part["copies"] = {name: each for name, each in status["copies"].items() if name in kept}
     if "health" in status:

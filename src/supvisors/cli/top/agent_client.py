@@ -45,6 +45,7 @@ _EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
     cluster_health="Down", application_health={}, problems=[], managed=[], copies={},
+    application_copies={},
 )  # fmt: skip
 
 

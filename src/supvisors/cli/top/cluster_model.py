@@ -19,7 +19,6 @@ from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
 from supvisors.domain.model import (
     AddressState,
     HealthStatus,
-    ProcessState,
     ProcessStatus,
     namespec,
 )
@@ -41,7 +40,6 @@ class SortedProcesses:
         failed: the namespecs of the processes that have failed.
         on_host: the number of processes on each host.
         in_group: the namespecs of the processes in each application.
-        running_in_group: the number of RUNNING processes in each application.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -51,7 +49,6 @@ class SortedProcesses:
         self.failed: set[str] = set()
         self.on_host: Counter[str] = Counter()
         self.in_group: dict[str, set[str]] = {}
-        self.running_in_group: Counter[str] = Counter()
         for name, status in self._statuses.items():
             self._add_to_indexes(name, status)
         self.names = sorted(self._statuses, key=natural_key)
@@ -75,7 +72,7 @@ class SortedProcesses:
         del self.search_text[name], self.changed_s[name]
         del self.names[bisect_left(self.names, natural_key(name), key=natural_key)]
         if not self.in_group[group := status.application_name]:
-            del self.in_group[group], self.running_in_group[group]
+            del self.in_group[group]
             self.groups.remove(group)
 
     def _add_to_indexes(self, name: str, status: ProcessStatus) -> None:
@@ -91,8 +88,6 @@ class SortedProcesses:
         self._count(status, -1)
 
     def _count(self, status: ProcessStatus, step: int) -> None:
-        if status.state is ProcessState.RUNNING:
-            self.running_in_group[status.application_name] += step
         for address in status.addresses:
             self.on_host[address] += step
 

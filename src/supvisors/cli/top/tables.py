@@ -14,7 +14,7 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.cli.show.health import health_text
+from supvisors.cli.show.health import copies_text, health_text
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.text import (
     LAST_KNOWN,
@@ -218,7 +218,7 @@ class ApplicationRows(ViewTable[str]):
     """The table of applications in `supvisors top`."""
 
     title = "Applications"
-    columns = (NAME, STATE, ("Health", 15, 17), ("Running", 16, 20), CPU, MEMORY, ("", 0, 0))
+    columns = (NAME, STATE, ("Health", 15, 17), ("Copies", 16, 20), CPU, MEMORY, ("", 0, 0))
     sortable = ("CPU%", "Memory", "Health", "State")
 
     def rank(self, row: str, title: str) -> Rank:
@@ -255,14 +255,15 @@ class ApplicationRows(ViewTable[str]):
     def cells(self, row: str) -> Line:
         if (status := self.model.cluster.applications.get(row)) is None:
             return (row, ""), REMOVED
-        index = self.model.index
-        names = index.in_group.get(row, ())
+        names = self.model.index.in_group.get(row, ())
+        copies = copies_text(self.model.summary["application_copies"].get(row))
+        is_known = copies and not self.model.summary_problem
         level = self.model.health_level(row)
         return (
             (row, ""),
             state_span(status.state),
             level_span(level) if level else failure_span(status),
-            (f"{index.running_in_group[row]:,} of {len(names):,}", ""),
+            (copies.plain, str(copies.style)) if is_known else _UNKNOWN,
             *_usage_cells(self.model.usage_of(names, is_shown=True)),
         )
 

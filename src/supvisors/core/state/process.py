@@ -204,9 +204,14 @@ class Process:
         return [a for a in self.alive if infos[a].state is not ProcessState.STOPPING]
 
     @property
+    def running_count(self) -> int:
+        """The number of hosts on which the process is RUNNING."""
+        return self._counts % (1 << _COUNT_BITS)
+
+    @property
     def has_mixed_states(self) -> bool:
         """Whether the process is RUNNING on some hosts, and starting or stopping on others."""
-        return 0 < self._counts % (1 << _COUNT_BITS) < len(self.present)
+        return 0 < self.running_count < len(self.present)
 
     @property
     def decision(self) -> str:
