@@ -61,7 +61,7 @@ stderr_logfile = NONE
 @pytest.fixture(
     scope="module", params=["star", pytest.param("nats", marks=pytest.mark.long("live-long"))]
 )
-def running(
+def shared_cluster(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[Cluster, Caller]]:
     """Three directors, the console `desk` with an HTTP server, and the member `far`."""
@@ -86,6 +86,18 @@ def running(
             if nats_servers.processes:
                 wait_lease(hosts, "far")
             yield hosts, Caller(port, token)
+
+
+@pytest.fixture
+def running(shared_cluster: tuple[Cluster, Caller]) -> tuple[Cluster, Caller]:
+    """The shared cluster with shop:db running, even if a failed test has left it stopped."""
+    hosts, _ = shared_cluster
+    if hosts.by_name["far"].states()["shop:db"] != "RUNNING":
+        director = hosts.by_name["d1"].rpc().supvisors
+        director.enable("shop:db")
+        director.restart_application(0, "shop", True)
+        wait_copies(hosts, "shop:db", ["far"])
+    return shared_cluster
 
 
 def through(hosts: Cluster, member: str) -> str:
