@@ -19,84 +19,67 @@ M2 ?= $(HOME)/.m2/repository
 CHECKSUMS := $(CURDIR)/clients/java/checksums.txt
 MVN := mvn --batch-mode --quiet --file clients/java/pom.xml
 CORES := $(shell nproc)
-# Most tests wait more than they compute, so use more workers than cores.
-PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
-  --dist loadfile --no-loadscope-reorder
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs ui screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package drill fuzz-java fuzz-cpp clean
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench thousand dist lock lock-java screenshots lint-workflows setup
+
+##@ Everyday targets:
 
 help:  ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@/ { print substr($$0, 5) } \
+	  /^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: $(RUN)  ## start a demo cluster of three hosts with its web UI: ARGS="--open"
 	@$(BIN)/supvisors demo $(ARGS)
 
-check: $(DEV)  ## run form, types and fast in parallel (about a minute)
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target form types fast
+lint: $(DEV)  ## check the formatting, and run ruff and mypy
+	@status=0; for tool in "ruff format --check ." "ruff check ." mypy; do \
+	  echo "$$tool"; $(BIN)/$$tool || status=1; done; exit $$status
 
-form: $(DEV)  ## check the formatting and run the linter
-	$(BIN)/ruff format --check .
-	$(BIN)/ruff check .
+check: lint  ## run lint and the unit tests, which start no supervisord
+	@$(TEST) --logs build/test-logs/check -m "not slow" $(ARGS)
 
-types: $(DEV)  ## check the types with mypy
-	$(BIN)/mypy
+test: setup-main  ## run the unit tests and an end-to-end test of each component (eight minutes)
+	@$(TEST) --suite main $(ARGS)
 
-fast: $(DEV)  ## run the quick tests, which start no supervisord
-	$(PARALLEL) -q -m "not slow" $(ARGS)
-
-setup:  ## install the test tools, as far as your permissions allow (`make test` does this too)
-	@$(MAKE) --no-print-directory --jobs=4 \
-	  setup-python setup-java setup-go setup-http setup-cpp setup-ui setup-net setup-top setup-nats \
-	  setup-redis setup-supervisor setup-notify setup-package
-
-# A tool that cannot be installed does not stop the run: the test runner reports it as missing.
-setup-%:
-	@sh $(SETUP) $* || true
-
-# Compile the tests once here. Otherwise, in a fresh clone, every pytest worker would do it.
-setup-python: $(DEV)
-	@test -d tests/live/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
-
-setup-http setup-supervisor: $(DEV)
-
-# This first build overlaps with the other downloads. The tests rebuild the jars if they are
-# missing or out of date, and report any build error.
-setup-java:
-	@sh $(SETUP) java && { test -d clients/java/target || { \
-	  echo "setup: building the Java client"; $(MVN) verify -DskipTests >/dev/null 2>&1; }; } || true
-
-test: setup  ## run all parts of the test suite; ARGS="-k reload" selects tests
+test-all: setup  ## run all tests that CI runs (25 minutes), or some: ARGS="tests/live -k reload"
 	@$(TEST) $(ARGS)
 
-test-python: setup-python  ## run most tests that need only Python, including those with real supervisords
-	@$(TEST) --part python $(ARGS)
+fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
+	$(BIN)/python tools/command_methods.py
+	$(BIN)/python tools/api_reference.py
+	$(BIN)/python tools/command_reference.py
+	$(BIN)/python tools/option_reference.py
+	$(BIN)/ruff format .
+	$(BIN)/ruff check --fix .
 
-test-java: setup-python setup-java  ## build and test the Java client
-	@$(TEST) --part java $(ARGS)
+ui:  ## format, check and build the web UI from the sources in ui/
+	@sh $(SETUP) ui
+	cd ui && npm run --silent fmt && npm run --silent check && npm run --silent build
 
-test-cpp: setup-python setup-cpp  ## build and test the C++ client
-	@$(TEST) --part cpp $(ARGS)
+docs: $(DEV)  ## build the documentation site in build/docs; a broken link is an error
+	$(BIN)/mkdocs build
 
-test-interop: setup-python setup-java setup-cpp  ## test the Python, Java and C++ clients together
-	@$(TEST) --part interop $(ARGS)
+sim: $(DEV)  ## simulate clusters and list failures by property: SEEDS=300, or one seed: SEED=7 TRACE=1
+	@$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace),\
+	  --seeds $(or $(SEEDS),100)) $(ARGS)
 
-test-browser: setup-python setup-ui setup-net  ## test the web UI in Chromium; LONG=1 runs the demo from a fresh clone
-	@$(if $(LONG),SUPVISORS_LIVE_LONG=1) $(TEST) --part browser $(ARGS)
+deb:  ## build the Debian package in dist/ (needs Debian and python3-venv, but not root)
+	@$(DEBIAN_PYTHON) -I tools/build_deb.py
 
-test-netns: setup-python setup-net setup-package  ## run the tests in network namespaces (needs root)
-	@$(TEST) --part netns $(ARGS)
+clean:  ## remove all generated files, including .venv
+	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist ui/node_modules
+	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-test-tools: setup-python setup-http setup-top setup-nats setup-redis setup-go setup-supervisor  ## run the tests that use tmux, curl, nginx, Prometheus and other programs
-	@$(TEST) --part tools $(ARGS)
+##@ More tests:
 
-test-extended: setup-python  ## run the longest scenarios and the mutants, which also need only Python
-	@$(TEST) --part extended $(ARGS)
+test-extra: setup  ## run only the tests that test-all adds to test
+	@$(TEST) --suite extra $(ARGS)
 
-test-supervisor-4.2: $(VENV_4_2)/.ready setup-net  ## run the tests with real supervisords on Supervisor 4.2.5
+test-supervisor-4.2: $(VENV_4_2)/.ready setup  ## run the tests with real supervisords on Supervisor 4.2.5
 	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.runner \
-	  --logs build/test-logs/supervisor-4.2 --part python --part extended --part netns \
+	  --logs build/test-logs/supervisor-4.2 \
 	  $(or $(ARGS),tests/plugin tests/live tests/web tests/cli tests/docs)
 
 test-package: $(addprefix test-package-,$(DEBIAN))  ## test the release files and the tutorial on private Debian 12 and 13 hosts (needs root): DEBIAN=trixie
@@ -117,28 +100,10 @@ drill: $(DEV) setup-net setup-package  ## measure the outages of a real service 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)
 
-coverage: setup  ## run the tests with branch coverage, including subprocesses: ARGS="--part python"
+coverage: setup  ## run the tests with branch coverage, including subprocesses: ARGS="--suite main"
 	@rm -rf build/coverage
 	@$(BIN)/coverage run -m tests.runner $(ARGS); status=$$?; \
 	  $(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status
-
-lint-workflows:  ## check the GitHub Actions workflows; uses actionlint from the PATH, or builds it with Go
-	$(or $(shell command -v actionlint),go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12)
-
-docs: $(DEV)  ## build the documentation site in build/docs; a broken link is an error
-	$(BIN)/mkdocs build
-
-ui:  ## format, check and build the web UI from the sources in ui/
-	@sh $(SETUP) ui
-	cd ui && npm run --silent fmt && npm run --silent check && npm run --silent build
-
-screenshots: $(DEV)  ## retake the README's screenshots and animation from a real cluster (one minute)
-	@sh $(SETUP) ui
-	@sh $(SETUP) font
-	$(BIN)/python -m tools.screenshots
-
-live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"
-	$(PARALLEL) tests/live $(ARGS)
 
 live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with longer and more frequent faults
 	@sh $(SETUP) net
@@ -152,13 +117,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py \
 		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
 
-scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest --numprocesses $(CORES) tests/live/orchestration $(ARGS)
-
-events-long: $(DEV)  ## send 200,000 events to slow clients, with 100 restarts and kills
-	SUPVISORS_EVENTS_LONG=1 $(BIN)/pytest tests/publisher/test_events.py tests/journal/test_killed.py $(ARGS)
-
-soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (35 minutes)
+soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (about 40 minutes)
 	@sh $(SETUP) go
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
@@ -168,49 +127,44 @@ soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fenc
 	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py \
 	  tests/sim/test_self_fence.py tests/live/orchestration/test_self_fence.py \
 	  tests/golden/test_exploration.py tests/sim/test_replacement.py tests/sim/test_seeds.py \
-	  tests/sim/test_reload.py tests/sim/test_clones.py tests/clients/test_three_live.py $(ARGS)
+	  tests/sim/test_reload.py tests/sim/test_clones.py tests/clients/test_three_live.py \
+	  tests/publisher/test_events.py tests/journal/test_killed.py $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
 
-fuzz-java:  ## fuzz the Java client's decoders (ten minutes per dialect)
-	@sh $(SETUP) java
-	JAZZER_FUZZ=1 $(MVN) test -Dtest='DecoderFuzzTest#dialect1'
-	JAZZER_FUZZ=1 $(MVN) test -Dtest='DecoderFuzzTest#dialect2'
-
-dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 17 and Maven)
-	@sh $(SETUP) java
-	@sh tools/build_dist.sh $(abspath $(BIN))/python $(DEBIAN_PYTHON)
-	@cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS) || { rm -r $(CURDIR)/dist; exit 1; }
-
-deb:  ## build the Debian package in dist/ (needs Debian and python3-venv, but not root)
-	@$(DEBIAN_PYTHON) -I tools/build_deb.py
-
-fuzz-cpp:  ## fuzz the C++ client's decoder with clang's sanitizers: SECONDS=600
+fuzz-clients:  ## fuzz the decoders of the C++ client (SECONDS=600), then of the Java client (20 minutes)
 	@sh $(SETUP) cpp
+	@sh $(SETUP) sanitizers
+	@sh $(SETUP) java
 	cmake -S clients/cpp -B build/cpp-fuzz -DCMAKE_CXX_COMPILER=clang++ -DSUPVISORS_EXAMPLES=OFF \
 	  -DSUPVISORS_FUZZ=ON -DSUPVISORS_WERROR=ON -DSUPVISORS_SANITIZERS=address,undefined
 	cmake --build build/cpp-fuzz
 	$(PYTHON) clients/cpp/fuzz/seeds.py wire build/cpp-fuzz/corpus
 	cd build/cpp-fuzz && fuzz/decode_fuzz -max_len=20000 -print_final_stats=1 \
 	  -max_total_time=$(or $(SECONDS),60) corpus
+	JAZZER_FUZZ=1 $(MVN) test -Dtest='DecoderFuzzTest#dialect1'
+	JAZZER_FUZZ=1 $(MVN) test -Dtest='DecoderFuzzTest#dialect2'
 
 chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECONDS=600 SEED=1
 	@sh $(SETUP) net
 	$(BIN)/python -m tests.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
 
-sim: $(DEV)  ## simulate clusters and list failures by property: SEEDS=300, or one seed: SEED=7 TRACE=1
-	@$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace),\
-	  --seeds $(or $(SEEDS),100)) $(ARGS)
-
 model:  ## model-check the replication of the assignment table (needs spin and a C compiler)
 	@sh tests/model/check.sh
+
+##@ Benchmarks, releases and maintenance:
 
 bench: $(DEV)  ## run the benchmarks that the documentation quotes
 	$(BIN)/python bench/run.py $(ARGS)
 
 thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers, and a star of 300 (fifteen minutes)
 	$(BIN)/python bench/thousand.py $(ARGS)
+
+dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 17 and Maven)
+	@sh $(SETUP) java
+	@sh tools/build_dist.sh $(abspath $(BIN))/python $(DEBIAN_PYTHON)
+	@cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS) || { rm -r $(CURDIR)/dist; exit 1; }
 
 lock: $(DEV)  ## write requirements.lock with exact versions and hashes; ARGS="--upgrade" updates them
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
@@ -222,17 +176,44 @@ lock-java:  ## write the checksums of Maven's downloads to clients/java/checksum
 	$(MVN) -Dmaven.repo.local=$(CURDIR)/build/m2 clean verify -Dtest=JournalPositionTest
 	cd build/m2 && find * -name '*.jar' -o -name '*.pom' | LC_ALL=C sort | xargs sha256sum > $(CHECKSUMS)
 
-fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
-	$(BIN)/python tools/command_methods.py
-	$(BIN)/python tools/api_reference.py
-	$(BIN)/python tools/command_reference.py
-	$(BIN)/python tools/option_reference.py
-	$(BIN)/ruff format .
-	$(BIN)/ruff check --fix .
+screenshots: $(DEV)  ## retake the README's screenshots and animation from a real cluster (one minute)
+	@sh $(SETUP) ui
+	@sh $(SETUP) font
+	$(BIN)/python -m tools.screenshots
 
-clean:  ## remove all generated files, including .venv
-	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist ui/node_modules
-	find . -name __pycache__ -type d -prune -exec rm -rf {} +
+lint-workflows:  ## check the GitHub Actions workflows; uses actionlint from the PATH, or builds it with Go
+	$(or $(shell command -v actionlint),go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12)
+
+MAIN_TOOLS := python cpp java ui top
+EXTRA_TOOLS := sanitizers go http net nats redis supervisor notify package
+
+setup:  ## install the tools of test-all, as far as your permissions allow
+	@$(MAKE) --no-print-directory --jobs=4 $(addprefix setup-,$(MAIN_TOOLS) $(EXTRA_TOOLS))
+
+setup-main:
+	@$(MAKE) --no-print-directory --jobs=4 $(addprefix setup-,$(MAIN_TOOLS))
+
+# A tool that cannot be installed does not stop the run: the test runner reports it as missing.
+setup-%:
+	@sh $(SETUP) $* || true
+
+# Compile the tests once here. Otherwise, in a fresh clone, every pytest worker would do it.
+setup-python: $(DEV)
+	@test -d tests/live/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
+
+setup-http setup-supervisor: $(DEV)
+
+# These builds overlap with the other downloads. The tests rebuild the clients if they are
+# missing or out of date, and report any build error.
+setup-java:
+	@sh $(SETUP) java && { test -d clients/java/target || { \
+	  echo "setup: building the Java client"; $(MVN) verify -DskipTests >/dev/null 2>&1; }; } || true
+
+setup-cpp: $(DEV)
+	@sh $(SETUP) cpp && $(BIN)/python -m tests.clients.builds release 2>/dev/null || true
+
+setup-sanitizers: setup-cpp
+	@sh $(SETUP) sanitizers && $(BIN)/python -m tests.clients.builds sanitized 2>/dev/null || true
 
 # Install once, and again when a prerequisite changes. The development set-up includes the other.
 $(RUN): pyproject.toml $(SETUP)

@@ -3,7 +3,8 @@
 #
 #   setup.sh run   .venv with supvisors and its dependencies
 #   setup.sh dev   the same, plus the Python tools for `make check` and `make test`
-#   setup.sh cpp   g++, clang, CMake, valgrind and the libraries of the C++ client
+#   setup.sh cpp   g++, CMake and the libraries of the C++ client
+#   setup.sh sanitizers  clang with its sanitizers, and valgrind
 #   setup.sh java  JDK 17 and Maven
 #   setup.sh ui  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
 #   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
@@ -17,7 +18,7 @@
 #   setup.sh redis Debian's Redis server, to test readiness checks with a real database
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
-#   setup.sh supervisor   Supervisor 4.2.5 in build/peers, for one test of `make test`
+#   setup.sh supervisor   Supervisor 4.2.5 in build/peers, for one test of `make test-all`
 #   setup.sh dev-4.2 DIR  like dev, but in DIR and with Supervisor 4.2.5
 #
 # Debian packages are installed only if they are missing and the user is root. If a tool cannot be
@@ -210,6 +211,8 @@ cpp)
     # shellcheck disable=SC2086
     has_cpp || debian $packages && has_cpp ||
         fail "the C++ tools are missing; as root, run 'apt-get install $packages'"
+    ;;
+sanitizers)
     has_clang || install_clang && has_clang || say "clang or its sanitizer libraries are missing"
     ensure valgrind valgrind
     ;;
@@ -250,5 +253,5 @@ redis)
     ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | ui | firefox | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

@@ -1,4 +1,4 @@
-# One job for each part of `make test`; see docs/internals/tests.md.
+# See docs/internals/tests.md.
 #
 # The tests run in Debian 12 containers as root, because tools/setup.sh installs Debian packages.
 # GitHub sets CI=true, so a tool that could not be installed fails the job.
@@ -30,22 +30,35 @@ jobs:
         with:
           go-version: stable
           cache: false
-      - run: make --keep-going form types docs lint-workflows
+      - run: make --keep-going lint docs lint-workflows
 
-  python:
-    name: test-python (${{ matrix.python }})
+  test:
+    name: ${{ matrix.target }} (${{ matrix.python }})
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
         python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+        target: [test, test-extra]
     container:
       image: python:${{ matrix.python }}-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-      - run: make test-python
+      # The checkout belongs to another user, and `go build` calls git.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: make ${{ matrix.target }}
+        env:
+          # The recipes run only on the Python version of Debian 12.
+          ARGS: ${{ matrix.python != '3.11' && '--ignore=tests/docs/test_recipes.py' || '' }}
 
   supervisor-4-2:
     name: test-supervisor-4.2
@@ -71,29 +84,3 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
       - run: make test-package
-
-  part:
-    name: test-${{ matrix.part }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    strategy:
-      fail-fast: false
-      matrix:
-        part: [java, cpp, interop, browser, netns, tools, extended]
-    container:
-      image: python:3.11-bookworm
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v5
-      # The checkout belongs to another user, and `go build` calls git.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: matrix.part == 'browser' || matrix.part == 'tools'
-        uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - if: matrix.part == 'tools'
-        uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
-      - run: make test-${{ matrix.part }}

@@ -1,6 +1,6 @@
 """Builds the C++ client once for all test processes.
 
-The test runner runs this module alongside the first tests, so that later tests need not wait.
+`make` runs this module while it installs other tools, so that the tests need not wait.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ import fcntl
 import functools
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -73,5 +74,4 @@ def build_sanitized() -> Path:
 
 
 if __name__ == "__main__":
-    build_release()
-    build_sanitized()
+    {"release": build_release, "sanitized": build_sanitized}[sys.argv[1]]()

@@ -13,8 +13,8 @@ import pytest
 
 from tests.journal.harness import JournalHarness, sources
 
-#: The long form is of `make events-long`.
-KILLS = 100 if os.environ.get("SUPVISORS_EVENTS_LONG") else 5
+#: The long form is of `make soak`.
+KILLS = 100 if os.environ.get("SUPVISORS_SOAK") else 5
 #: Takes events as fast as it can and prints the number of each that was taken.
 TAKER = """
 import sys

@@ -33,8 +33,8 @@ from tests.ports import free_port
 from tests.publisher.harness import TIMEOUT_S, Socket
 
 PROCESSES = 500
-#: The long form, of `make events-long`.
-IS_LONG = bool(os.environ.get("SUPVISORS_EVENTS_LONG"))
+#: The long form, of `make soak`.
+IS_LONG = bool(os.environ.get("SUPVISORS_SOAK"))
 UPDATES = 200_000 if IS_LONG else 20_000
 
 

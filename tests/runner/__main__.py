@@ -1,4 +1,4 @@
-"""Run parts of the test suite, print the progress, and end with one summary.
+"""Run the tests, print the progress, and end with one summary.
 
 Two pytest sessions run at the same time. The "timed" session has the tests with real processes and
 sockets. They mostly wait, so it has more workers than the machine has cores. The "cpu" session has
@@ -19,8 +19,9 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from tests.runner import results
-from tests.runner.requirements import PARTS, ROOT, is_available
-from tests.runner.summary import format_time, summarize
+from tests.runner.requirements import ROOT
+from tests.runner.suites import SUITES
+from tests.runner.summary import durations, format_time, summarize
 
 CORES = len(os.sched_getaffinity(0))
 PYTEST_OPTIONS = {
@@ -42,37 +43,23 @@ class Session:
         self.log = logs / f"{group}.log"
         self.results = logs / f"{group}.jsonl"
         self.activity = "collecting"
-        self.is_interrupted = False
         self._arguments = arguments
         self.log.write_text("")
         self.results.write_text("")
 
-    def run(self, *, builds_cpp: bool) -> bool:
-        """Run the tests and return whether pytest succeeded.
-
-        Args:
-            builds_cpp: first build the C++ client, so that its tests need not wait for that.
-        """
-        if builds_cpp:
-            self.activity = "building the C++ client"
-            self._python("-m", "tests.clients.builds")  # the C++ tests report a failed build
-            self.activity = "collecting"
-        if self.is_interrupted:
-            return False
-        status = self._python(
-            *("-m", "pytest", "--quiet", "-rfE", "--config-file=pyproject.toml"),
+    def run(self) -> bool:
+        """Run the tests and return whether pytest succeeded."""
+        command = (
+            *(LOWEST_PRIORITY if self.group == "cpu" else ()),
+            *(sys.executable, "-m", "pytest", "--quiet", "-rfE", "--config-file=pyproject.toml"),
             *(f"--group={self.group}", f"--results={self.results}"),
             *PYTEST_OPTIONS[self.group].split(),
             *self._arguments,
         )
+        with self.log.open("ab") as log:
+            status = subprocess.call(command, cwd=ROOT, stdout=log, stderr=log)
         self.activity = "no tests"
         return status in {0, _NO_TESTS_COLLECTED}
-
-    def _python(self, *arguments: str) -> int:
-        prefix = LOWEST_PRIORITY if self.group == "cpu" else ()
-        with self.log.open("ab") as log:
-            command = [*prefix, sys.executable, *arguments]
-            return subprocess.call(command, cwd=ROOT, stdout=log, stderr=log)
 
 
 class Progress:
@@ -90,7 +77,7 @@ class Progress:
         states = []
         for session in self._sessions:
             selected, finished = results.read(session.results)
-            state = f"{len(finished)}/{len(selected)}" if selected else session.activity
+            state = f"{len(finished)}/{selected}" if selected else session.activity
             states.append(f"{session.group} tests: {state}")
             for result in finished:
                 if result.outcome == "failed" and result.test not in self._failed:
@@ -99,20 +86,12 @@ class Progress:
         print(f"[{self.elapsed():>5}] {', '.join(states)}, {len(self._failed)} failed", flush=True)
 
 
-def run_sessions(sessions: Sequence[Session], progress: Progress, *, builds_cpp: bool) -> bool:
+def run_sessions(sessions: Sequence[Session], progress: Progress) -> bool:
     """Run the sessions in parallel, print the log of each failed one, and return success."""
-
-    def on_interrupt(*_: object) -> None:
-        # The terminal sends Ctrl-C to pytest too. Wait for its teardown, then print the summary.
-        for session in sessions:
-            session.is_interrupted = True
-
-    signal.signal(signal.SIGINT, on_interrupt)
+    # The terminal sends Ctrl-C to pytest too. Wait for its teardown, then print the summary.
+    signal.signal(signal.SIGINT, lambda *_: None)
     with ThreadPoolExecutor() as pool:
-        runs = [
-            pool.submit(session.run, builds_cpp=builds_cpp and session.group == "cpu")
-            for session in sessions
-        ]
+        runs = [pool.submit(session.run) for session in sessions]
         while wait(runs, timeout=PROGRESS_INTERVAL_S).not_done:
             progress.show()
     for session, run in zip(sessions, runs, strict=True):
@@ -128,31 +107,32 @@ def main() -> int:
         description="Run the test suite. All other arguments are passed to pytest.",
         allow_abbrev=False,
     )
-    parser.add_argument("--part", action="append", choices=PARTS, help="default: all parts")
-    parser.add_argument("--logs", type=Path, default=ROOT / "build" / "test-logs", metavar="DIR")
+    parser.add_argument("--suite", choices=SUITES, help="default: both")
+    parser.add_argument("--logs", type=Path, metavar="DIR", help="default: build/test-logs/SUITE")
     options, arguments = parser.parse_known_args()
-    parts = options.part or PARTS
-    logs = options.logs.resolve()
+    if options.suite:
+        arguments.append(f"--suite={options.suite}")
+    logs = (options.logs or ROOT / "build/test-logs" / (options.suite or "all")).resolve()
     logs.mkdir(parents=True, exist_ok=True)
 
-    print(f"Running the tests of: {', '.join(parts)}. Logs are in {logs}.", flush=True)
-    builds_cpp = "cpp" in parts and not arguments and is_available("cpp")
-    arguments += [f"--part={part}" for part in parts]
+    print(f"Running the tests. Logs are in {logs}.", flush=True)
     sessions = [Session(group, logs, arguments) for group in PYTEST_OPTIONS]
     progress = Progress(sessions)
-    has_passed = run_sessions(sessions, progress, builds_cpp=builds_cpp)
+    has_passed = run_sessions(sessions, progress)
 
-    selected: dict[str, str] = {}
-    finished: list[results.Result] = []
-    for session in sessions:
-        own_selected, own_finished = results.read(session.results)
-        selected |= own_selected
-        finished += own_finished
-    print(f"\n{summarize(parts, selected, finished)}\n")
-    if has_passed and not selected:
-        print("FAILED: the arguments select no test.")
-        return 1
-    print(f"{'PASSED' if has_passed else 'FAILED'} in {progress.elapsed()} (minutes:seconds).")
+    records = [results.read(session.results) for session in sessions]
+    selected = sum(count for count, _ in records)
+    finished = [result for _, own in records for result in own]
+    has_passed = has_passed and selected > 0
+    summary = (
+        f"{summarize(selected, finished)}\n"
+        f"{'PASSED' if has_passed else 'FAILED'} in {progress.elapsed()} (minutes:seconds).\n"
+    )
+    (logs / "durations.txt").write_text(durations(finished))
+    (logs / "summary.txt").write_text(summary)
+    print(f"\n{summary}", end="")
+    if options.suite == "main":
+        print("'make test-all' also runs the remaining slow tests.")
     return 0 if has_passed else 1
 
 

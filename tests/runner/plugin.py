@@ -3,32 +3,28 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 import pytest
 
 from tests.runner import results
-from tests.runner.requirements import (
-    LONG_TARGETS,
-    PARTS,
-    REQUIREMENTS,
-    ROOT,
-    is_available,
-    is_ci,
-    part_of,
-)
+from tests.runner.requirements import LONG_TARGETS, REQUIREMENTS, ROOT, is_available, is_ci
+from tests.runner.suites import SUITES, suite_of
+
+ERROR_LINES_MAX = 5
+ERROR_COLUMNS_MAX = 200
 
 #: The outcome of these tests depends on no clock and no other process, so they can run at the
 #: lowest priority. All other tests form the group "timed".
 CPU_FOLDERS = [
-    ROOT / "tests" / name
-    for name in "architecture checker commands core golden sim stories wire".split()
+    ROOT / "tests" / name for name in "architecture checker core golden sim stories wire".split()
 ]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     options = parser.getgroup("supvisors")
-    options.addoption("--part", action="append", choices=PARTS, help="run only this part")
+    options.addoption("--suite", choices=SUITES, help="run only this suite")
     options.addoption("--group", choices=("cpu", "timed"), help="run only this scheduling group")
     options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
     options.addoption(
@@ -41,7 +37,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for marker in (
         "needs(*names): requires tools or privileges listed in tests/runner/requirements.py",
-        "long(target): runs only in this make target, not in `make test`",
+        "long(target): runs only in this make target, not in `make test-all`",
     ):
         config.addinivalue_line("markers", marker)
     # With xdist, the controller receives the reports of all workers.
@@ -71,12 +67,13 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return None
 
 
+@pytest.hookimpl(trylast=True)  # tests/conftest.py first adds the `slow` markers
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    parts = config.option.part or PARTS
     selected: list[pytest.Item] = []
     deselected: list[pytest.Item] = []
     for item in items:
-        is_selected = part_of(_needs(item), item.path) in parts and _is_in_group(item.path, config)
+        suite = suite_of(item.nodeid, _needs(item), is_slow=bool(item.get_closest_marker("slow")))
+        is_selected = config.option.suite in (None, suite) and _is_in_group(item.path, config)
         (selected if is_selected else deselected).append(item)
     config.hook.pytest_deselected(items=deselected)
     items[:] = selected
@@ -86,8 +83,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     # Every xdist worker collects the same tests, and the controller collects none.
     worker = getattr(session.config, "workerinput", {}).get("workerid", "gw0")
     if session.config.option.results and worker == "gw0":
-        parts = {item.nodeid: part_of(_needs(item), item.path) for item in session.items}
-        results.append(session.config.option.results, results.Selection(parts))
+        results.append(session.config.option.results, results.Selection(len(session.items)))
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -108,12 +104,27 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     pytest.skip(message)
 
 
+def _error(report: pytest.TestReport | pytest.CollectReport) -> list[str]:
+    """Return the places in the test's file where it failed, and the first lines of the error."""
+    text = report.longreprtext
+    places = re.findall(rf"^\S*{re.escape(Path(report.fspath).name)}:\d+(?=:)", text, re.M)
+    statement = re.findall(r"^> +(.*)", text, re.M)[:1]
+    errors = re.findall(r"^E +(\S.*)", text, re.M) or text.splitlines()
+    lines = [" ".join([*places[:2], *statement]), *errors[:ERROR_LINES_MAX]]
+    return [line[:ERROR_COLUMNS_MAX] for line in lines if line]
+
+
 class ResultWriter:
     """Merges the reports of a test's set-up, call and teardown into one record."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._running: dict[str, results.Result] = {}
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            result = results.Result(report.nodeid, "failed", error=_error(report))
+            results.append(self._path, result)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         result = self._running.setdefault(report.nodeid, results.Result(report.nodeid))
@@ -122,6 +133,7 @@ class ResultWriter:
         result.reasons = [str(value) for key, value in properties if key in {"long", "missing"}]
         if report.failed:
             result.outcome = "failed"
+            result.error = result.error or _error(report)
         elif report.skipped and hasattr(report, "wasxfail"):
             result.outcome = "xfailed"
         elif report.skipped:

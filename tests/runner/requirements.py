@@ -1,7 +1,6 @@
-"""The tools and privileges that tests can require, and the parts of the test suite.
+"""The tools and privileges that tests can require.
 
-A test declares its requirements with `@pytest.mark.needs("tmux", "root")`. The requirements
-determine which part the test belongs to, and therefore which `make test-<part>` target runs it.
+A test declares its requirements with `@pytest.mark.needs("tmux", "root")`.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,61 +25,6 @@ PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
 OLD_SUPERVISOR = PEERS / "supervisor-4.2"
 AXE = ROOT / "ui/node_modules/axe-core/axe.min.js"
-
-PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools", "extended")
-
-#: The longest scenarios. They need only Python too, but form the part "extended", so that
-#: `make test-python` gives a result sooner.
-EXTENDED_FILES = frozenset(
-    ROOT / "tests" / name
-    for name in (
-        "chaos/test_recorder.py",
-        "contract/test_extremes.py",
-        "contract/test_nats_engine.py",
-        "docs/test_client_installation.py",
-        "docs/test_many_hosts.py",
-        "live/orchestration/test_power_cuts.py",
-        "live/orchestration/test_reboots.py",
-        "live/test_agent_killed.py",
-        "live/test_agent_program.py",
-        "live/test_agent_respawn.py",
-        "live/test_causes.py",
-        "live/test_cluster_fences.py",
-        "live/test_cluster_frozen.py",
-        "live/test_cluster_history.py",
-        "live/test_cluster_leaving.py",
-        "live/test_cluster_liveness.py",
-        "live/test_configuration_errors.py",
-        "live/test_control_edge_cases.py",
-        "live/test_control_groups.py",
-        "live/test_control_intents.py",
-        "live/test_control_operators.py",
-        "live/test_control_reload.py",
-        "live/test_control_shutdown.py",
-        "live/test_control_warnings.py",
-        "live/test_demo.py",
-        "live/test_event_clients.py",
-        "live/test_fleet.py",
-        "live/test_large_mesh.py",
-        "live/test_latency.py",
-        "live/test_members.py",
-        "live/test_nats.py",
-        "live/test_orphans_cluster.py",
-        "live/test_orphans_host.py",
-        "live/test_own_agent.py",
-        "live/test_plugin_facts.py",
-        "live/test_roster.py",
-        "live/test_synchronised.py",
-        "live/test_tap.py",
-        "live/test_use_cases.py",
-        "runner/test_runner.py",
-        "sim/test_collapse.py",
-        "sim/test_long_failure.py",
-        "sim/test_mutants.py",
-        "sim/test_reload.py",
-        "soak/test_flood.py",
-    )
-)
 
 #: The make targets that `@pytest.mark.long` can name, and the environment variable each one sets.
 LONG_TARGETS = {
@@ -95,13 +39,11 @@ class Requirement:
     """Something that a test needs from the machine.
 
     Attributes:
-        part: the part of the suite that contains the tests with this requirement.
         probe: returns whether this machine meets the requirement.
         fix: how to meet the requirement.
         required_in_ci: false for properties of the kernel, which a CI job cannot change.
     """
 
-    part: str
     probe: Callable[[], bool]
     fix: str
     required_in_ci: bool = True
@@ -176,79 +118,68 @@ def _apt(packages: str) -> str:
 _NODE = "install Node.js 20.19 or newer with npm, then run 'make setup'"
 
 REQUIREMENTS = {
-    "root": Requirement("python", lambda: os.geteuid() == 0, "run the tests as root"),
-    "mount": Requirement(
-        "python", _can_mount, "run the tests as root (a container must be privileged)"
-    ),
+    "root": Requirement(lambda: os.geteuid() == 0, "run the tests as root"),
+    "mount": Requirement(_can_mount, "run the tests as root (a container must be privileged)"),
     "open-files": Requirement(
-        "python",
         lambda: resource.getrlimit(resource.RLIMIT_NOFILE)[1] >= 4096,
         "raise the hard limit on open files (ulimit -Hn) to 4096",
     ),
     "unlimited-file-size": Requirement(
-        "python",
         lambda: resource.getrlimit(resource.RLIMIT_FSIZE)[1] == resource.RLIM_INFINITY,
         "remove the hard limit on file size (ulimit -Hf)",
     ),
-    "ipv6": Requirement("python", socket.has_dualstack_ipv6, "enable IPv6", required_in_ci=False),
-    "time-slices": Requirement(
-        "python", _has_time_slices, "use Linux 6.12 or newer", required_in_ci=False
-    ),
-    "java": Requirement("java", _has_java, _apt("openjdk-17-jdk-headless maven")),
+    "ipv6": Requirement(socket.has_dualstack_ipv6, "enable IPv6", required_in_ci=False),
+    "time-slices": Requirement(_has_time_slices, "use Linux 6.12 or newer", required_in_ci=False),
+    "java": Requirement(_has_java, _apt("openjdk-17-jdk-headless maven")),
     "cpp": Requirement(
-        "cpp",
         _has_cpp,
         _apt("g++ cmake pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"),
     ),
-    "clang": Requirement("cpp", _programs("clang++"), _apt("clang libclang-rt-dev")),
-    "valgrind": Requirement("cpp", _programs("valgrind"), _apt("valgrind")),
+    "clang": Requirement(_programs("clang++"), _apt("clang libclang-rt-dev")),
+    "valgrind": Requirement(_programs("valgrind"), _apt("valgrind")),
     "chromium": Requirement(
-        "browser",
         lambda: any(map(find_program, ("chromium", "chromium-headless-shell"))),
         _apt("chromium-headless-shell fonts-dejavu-core"),
     ),
-    "firefox": Requirement("browser", _programs("firefox-esr"), _apt("firefox-esr")),
-    "npm": Requirement("browser", lambda: _programs("npm")() and AXE.exists(), _NODE),
+    "firefox": Requirement(_programs("firefox-esr"), _apt("firefox-esr")),
+    "npm": Requirement(lambda: _programs("npm")() and AXE.exists(), _NODE),
     "netns": Requirement(
-        "netns",
         _can_create_namespaces,
         f"{_apt('iproute2')}, and run the tests as root (a container must be privileged)",
     ),
-    "mmdebstrap": Requirement("netns", _programs("mmdebstrap"), _apt("mmdebstrap")),
-    "debian-12": Requirement("netns", _is_debian_12, "run the tests on Debian 12 with Python 3.11"),
-    "micromamba": Requirement("netns", _programs("micromamba"), "add micromamba to the PATH"),
+    "mmdebstrap": Requirement(_programs("mmdebstrap"), _apt("mmdebstrap")),
+    "debian-12": Requirement(_is_debian_12, "run the tests on Debian 12 with Python 3.11"),
+    "micromamba": Requirement(_programs("micromamba"), "add micromamba to the PATH"),
     "user-namespaces": Requirement(
-        "netns",
         lambda: _succeeds("unshare", "--user", "--map-root-user", "--net", "ip", "addr"),
         f"{_apt('iproute2')}, and allow unprivileged user namespaces",
     ),
-    "tmux": Requirement("tools", _programs("tmux"), _apt("tmux")),
-    "systemd-notify": Requirement("tools", _programs("systemd-notify"), _apt("systemd")),
-    "curl": Requirement("tools", _programs("curl"), _apt("curl")),
-    "openssl": Requirement("tools", _programs("openssl"), _apt("openssl")),
-    "node": Requirement("tools", _programs("node"), _apt("nodejs")),
-    "nginx": Requirement("tools", _programs("nginx"), _apt("nginx")),
-    "redis": Requirement("tools", _programs("redis-server", "redis-cli"), "run 'make setup'"),
-    "caddy": Requirement("tools", _programs("caddy"), _apt("caddy")),
-    "prometheus": Requirement("tools", _programs("prometheus", "promtool"), _apt("prometheus")),
+    "tmux": Requirement(_programs("tmux"), _apt("tmux")),
+    "systemd-notify": Requirement(_programs("systemd-notify"), _apt("systemd")),
+    "curl": Requirement(_programs("curl"), _apt("curl")),
+    "openssl": Requirement(_programs("openssl"), _apt("openssl")),
+    "node": Requirement(_programs("node"), _apt("nodejs")),
+    "nginx": Requirement(_programs("nginx"), _apt("nginx")),
+    "redis": Requirement(_programs("redis-server", "redis-cli"), "run 'make setup'"),
+    "caddy": Requirement(_programs("caddy"), _apt("caddy")),
+    "prometheus": Requirement(_programs("prometheus", "promtool"), _apt("prometheus")),
     "openapi": Requirement(
-        "tools", _programs("openapi-spec-validator", "openapi-python-client"), "run 'make setup'"
+        _programs("openapi-spec-validator", "openapi-python-client"), "run 'make setup'"
     ),
     "old-nats-server": Requirement(
-        "tools", _has_old_nats_server, "run 'make setup' on Debian 12, which has NATS 2.9"
+        _has_old_nats_server, "run 'make setup' on Debian 12, which has NATS 2.9"
     ),
     "nats-cli": Requirement(
-        "tools",
         _programs("nats"),
         "run 'go install github.com/nats-io/natscli/nats@v0.5.0', and add it to the PATH",
         required_in_ci=False,
     ),
     "supervisor-4.2": Requirement(
-        "tools", (OLD_SUPERVISOR / "supervisor/version.txt").exists, "run 'make setup'"
+        (OLD_SUPERVISOR / "supervisor/version.txt").exists, "run 'make setup'"
     ),
-    "go-zeromq": Requirement("tools", _programs("gozeromq"), "install Go, then run 'make setup'"),
+    "go-zeromq": Requirement(_programs("gozeromq"), "install Go, then run 'make setup'"),
     "libzmq-4.1": Requirement(
-        "tools", (PEERS / "libzmq41.so").exists, f"{_apt('g++')}, then run 'make soak'"
+        (PEERS / "libzmq41.so").exists, f"{_apt('g++')}, then run 'make soak'"
     ),
 }
 
@@ -257,19 +188,6 @@ REQUIREMENTS = {
 def is_available(name: str) -> bool:
     """Return whether this machine meets the named requirement."""
     return REQUIREMENTS[name].probe()
-
-
-def part_of(names: Collection[str], file: Path | None = None) -> str:
-    """Return the one part that contains a test with these requirements, in this file.
-
-    Raises:
-        KeyError: a name is not in `REQUIREMENTS`.
-    """
-    parts = {REQUIREMENTS[name].part for name in names}
-    if {"java", "cpp"} <= parts:
-        return "interop"
-    default = "extended" if file in EXTENDED_FILES else "python"
-    return next((part for part in PARTS[1:] if part in parts), default)
 
 
 def is_ci() -> bool:

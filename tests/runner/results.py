@@ -11,9 +11,9 @@ Outcome = Literal["passed", "failed", "xfailed", "skipped", "long"]
 
 
 class Selection(msgspec.Struct, tag=True):
-    """The tests that a pytest session will run, as a map from test ID to part."""
+    """The number of tests that a pytest session will run."""
 
-    parts: dict[str, str]
+    count: int
 
 
 class Result(msgspec.Struct, tag=True):
@@ -22,12 +22,14 @@ class Result(msgspec.Struct, tag=True):
     Attributes:
         outcome: "long" if the test was left out because it belongs to a long make target.
         reasons: the missing requirements, or the name of the long target.
+        error: the location and the first lines of the first error.
     """
 
     test: str
     outcome: Outcome = "passed"
     duration_s: float = 0.0
     reasons: list[str] = []
+    error: list[str] = []
 
 
 def append(path: Path, record: Selection | Result) -> None:
@@ -35,15 +37,15 @@ def append(path: Path, record: Selection | Result) -> None:
         file.write(msgspec.json.encode(record) + b"\n")
 
 
-def read(path: Path) -> tuple[dict[str, str], list[Result]]:
-    """Return the selected tests and the results so far. An unfinished last line is ignored."""
+def read(path: Path) -> tuple[int, list[Result]]:
+    """Return the number of selected tests and the results so far, without an unfinished line."""
     decoder = msgspec.json.Decoder(Selection | Result)
-    parts: dict[str, str] = {}
+    selected = 0
     results = []
     for line in path.read_bytes().split(b"\n")[:-1]:
         record = decoder.decode(line)
         if isinstance(record, Selection):
-            parts |= record.parts
+            selected = record.count
         else:
             results.append(record)
-    return parts, results
+    return selected, results

@@ -1,14 +1,11 @@
-"""Formats the summary that ends a test run."""
+"""Formats the summary that ends a test run, and the list of durations."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections import Counter, defaultdict
 
 from tests.runner.requirements import REQUIREMENTS
 from tests.runner.results import Result
-
-_ROW = "{:<8} {:<15} {:>6} {:>6} {:>7} {:>7} {:>10}"
 
 
 def format_time(duration_s: float) -> str:
@@ -16,60 +13,46 @@ def format_time(duration_s: float) -> str:
     return f"{minutes}:{seconds:02}"
 
 
-def _verdict(counts: Counter[str], unfinished: int) -> str:
-    if counts["failed"]:
-        return "FAILED"
-    if unfinished:
-        return "INCOMPLETE"
-    if not counts["passed"] + counts["xfailed"]:
-        return "skipped" if counts.total() else "no tests"
-    return "partly skipped" if counts["skipped"] else "passed"
-
-
-def _table(parts: Sequence[str], selected: Mapping[str, str], results: list[Result]) -> list[str]:
-    lines = [_ROW.format("part", "result", "passed", "failed", "xfailed", "skipped", "test time")]
-    expected = Counter(selected.values())
-    for part in parts:
-        own = [result for result in results if selected[result.test] == part]
-        counts = Counter[str](result.outcome for result in own)
-        numbers = [counts[outcome] for outcome in ("passed", "failed", "xfailed", "skipped")]
-        time = format_time(sum(result.duration_s for result in own))
-        lines.append(_ROW.format(part, _verdict(counts, expected[part] - len(own)), *numbers, time))
-    return lines
-
-
 def _tests(count: int) -> str:
     return "1 test" if count == 1 else f"{count} tests"
 
 
-def _missing(selected: Mapping[str, str], results: list[Result]) -> list[str]:
-    lines = []
-    for name, requirement in REQUIREMENTS.items():
-        tests = [each.test for each in results if each.outcome != "long" and name in each.reasons]
-        if tests:
-            parts = ", ".join(sorted({selected[test] for test in tests}))
-            lines.append(f"  {name} ({_tests(len(tests))} in {parts}): {requirement.fix}")
-    return lines
-
-
-def summarize(parts: Sequence[str], selected: Mapping[str, str], results: list[Result]) -> str:
-    """Return a table with one row per part, followed by the tests that failed or did not run.
-
-    Args:
-        selected: the part of each selected test, by test ID.
-    """
-    long = Counter(result.reasons[0] for result in results if result.outcome == "long")
+def summarize(selected: int, results: list[Result]) -> str:
+    """Return the tests that did not run, each failure with its error, and the totals."""
+    long = Counter(each.reasons[0] for each in results if each.outcome == "long")
+    missing = Counter(name for each in results if each.outcome != "long" for name in each.reasons)
     sections = {
-        "Missing on this machine, and how to enable the tests:": _missing(selected, results),
         "Left out on purpose, because they take long:": [
             f"  {_tests(count)}: make {target}" for target, count in sorted(long.items())
         ],
+        "Missing on this machine, and how to enable the tests:": [
+            f"  {name} ({_tests(count)}): {REQUIREMENTS[name].fix}"
+            for name, count in sorted(missing.items())
+        ],
         "Failed:": [
-            f"  {each.test}" for each in results if each.outcome == "failed" and not each.reasons
+            "\n    ".join([f"FAILED {each.test}", *each.error])
+            for each in results
+            if each.outcome == "failed" and not each.reasons
         ],
     }
-    lines = _table(parts, selected, results)
+    lines = []
     for title, section in sections.items():
         if section:
-            lines += ["", title, *section]
-    return "\n".join(lines)
+            lines += [title, *section, ""]
+    counts = Counter[str](each.outcome for each in results if each.outcome != "long")
+    counts["not run"] = selected - len(results)
+    totals = ", ".join(f"{count} {name}" for name, count in sorted(counts.items()) if count > 0)
+    return "\n".join([*lines, totals or "no test ran"])
+
+
+def durations(results: list[Result]) -> str:
+    """Return the seconds of each file and, indented, of its tests. The longest come first."""
+    files = defaultdict(list)
+    for result in sorted(results, key=lambda each: -each.duration_s):
+        files[result.test.partition("::")[0]].append(result)
+    totals_s = {file: sum(each.duration_s for each in own) for file, own in files.items()}
+    lines = []
+    for file in sorted(files, key=lambda each: -totals_s[each]):
+        lines.append(f"{totals_s[file]:.1f} {file}\n")
+        lines += [f"    {each.duration_s:.2f} {each.test}\n" for each in files[file]]
+    return "".join(lines)

@@ -13,14 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.runner.requirements import (
-    EXTENDED_FILES,
-    LONG_TARGETS,
-    PARTS,
-    REQUIREMENTS,
-    ROOT,
-    part_of,
-)
+from tests.runner.requirements import LONG_TARGETS, REQUIREMENTS, ROOT
+from tests.runner.suites import PREFIXES, SUITES
 
 SAMPLE = """
 import os
@@ -34,11 +28,11 @@ def test_known_fault():
     assert False
 
 @pytest.fixture
-def terminal():
+def memcheck():
     raise RuntimeError("the fixture of a skipped test was started")
 
-@pytest.mark.needs("tmux")
-def test_terminal(terminal):
+@pytest.mark.needs("valgrind")
+def test_memcheck(proxy):
     pass
 
 @pytest.mark.long("live-long")
@@ -52,11 +46,7 @@ def test_endurance():
 class Run:
     status: int
     output: str
-
-    def row(self, part: str) -> tuple[str, list[int]]:
-        """Return a part's result, and its numbers of passed, failed, xfailed and skipped tests."""
-        (row,) = re.findall(rf"^{part} +(\D+?) +([\d ]+) \d+:\d\d$", self.output, re.M)
-        return row[0], [int(number) for number in row[1].split()]
+    summary: str
 
 
 def run(folder: Path, source: str, *arguments: str, workers: int = 0, **variables: str) -> Run:
@@ -75,36 +65,35 @@ def run(folder: Path, source: str, *arguments: str, workers: int = 0, **variable
         text=True,
         check=False,
     )
-    return Run(done.returncode, done.stdout + done.stderr)
+    return Run(done.returncode, done.stdout + done.stderr, (folder / "summary.txt").read_text())
 
 
 @pytest.mark.slow
 def test_summary_lists_missing_tools_apart_from_long_tests(tmp_path: Path) -> None:
     done = run(tmp_path, SAMPLE)
     assert done.status == 0, done.output
-    assert done.row("python") == ("passed", [1, 0, 1, 0])
-    assert done.row("tools") == ("skipped", [0, 0, 0, 1])
-    assert f"tmux (1 test in tools): {REQUIREMENTS['tmux'].fix}" in done.output
+    assert "\n1 passed, 1 skipped, 1 xfailed\n" in done.summary
+    assert f"valgrind (1 test): {REQUIREMENTS['valgrind'].fix}" in done.output
     assert "1 test: make live-long" in done.output
     assert REQUIREMENTS["java"].fix not in done.output
     assert "noise" not in done.output
+    assert re.search(r"\d test_sample.py::test_plain", (tmp_path / "durations.txt").read_text())
 
 
 @pytest.mark.slow
 def test_missing_tool_fails_in_ci_but_long_test_does_not(tmp_path: Path) -> None:
     done = run(tmp_path, SAMPLE, CI="true")
     assert done.status == 1, done.output
-    assert done.row("tools") == ("FAILED", [0, 1, 0, 0])
-    assert done.row("java") == ("skipped", [0, 0, 0, 0])
-    assert f"tmux (1 test in tools): {REQUIREMENTS['tmux'].fix}" in done.output
+    assert "\n1 failed, 1 passed, 1 xfailed\n" in done.summary
+    assert f"valgrind (1 test): {REQUIREMENTS['valgrind'].fix}" in done.output
 
 
 @pytest.mark.slow
-def test_one_part_does_not_need_the_tools_of_other_parts_in_ci(tmp_path: Path) -> None:
-    done = run(tmp_path, SAMPLE, "--part=python", CI="true")
+def test_main_suite_does_not_need_the_tools_of_the_extra_suite_in_ci(tmp_path: Path) -> None:
+    done = run(tmp_path, SAMPLE, "--suite=main", CI="true")
     assert done.status == 0, done.output
-    assert done.row("python") == ("passed", [1, 0, 1, 0])
-    assert "tmux" not in done.output
+    assert "\n1 passed, 1 xfailed\n" in done.summary
+    assert "valgrind" not in done.output
 
 
 @pytest.mark.slow
@@ -116,8 +105,10 @@ def test_failures_and_worker_crashes_are_reported_in_full(tmp_path: Path) -> Non
     )
     done = run(tmp_path, source, "--dist=load", workers=1)
     assert done.status == 1
-    assert done.row("python") == ("FAILED", [0, 2, 0, 0]), done.output
-    assert "assert (1 + 1) == 3" in done.output
+    assert done.output.endswith(done.summary)
+    assert "\n2 failed\n" in done.summary
+    assert "test_sample.py:4 assert 1 + 1 == 3\n    assert (1 + 1) == 3" in done.summary
+    assert "crashed" in done.summary
     assert "a clue" in done.output
 
 
@@ -125,8 +116,8 @@ def test_failures_and_worker_crashes_are_reported_in_full(tmp_path: Path) -> Non
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
-        ("import no_such_module", "no_such_module"),
-        (SAMPLE.replace("tmux", "tmuks"), "unknown requirement 'tmuks'"),
+        ("import no_such_module", "    ModuleNotFoundError: No module named 'no_such_module'"),
+        (SAMPLE.replace("valgrind", "valgrint"), "unknown requirement 'valgrint'"),
         ("", "no test"),
     ],
     ids=["import error", "unknown requirement", "empty"],
@@ -137,26 +128,35 @@ def test_run_fails_when_no_test_could_start(tmp_path: Path, source: str, expecte
     assert expected in done.output
 
 
-@pytest.mark.parametrize(
-    ("needs", "part"),
-    [
-        ((), "python"),
-        (("root",), "python"),
-        (("root", "openssl"), "tools"),
-        (("java", "cpp"), "interop"),
-        (("netns", "chromium"), "browser"),
-    ],
-)
-def test_requirements_determine_the_part(needs: tuple[str, ...], part: str) -> None:
-    assert part_of(needs) == part
+def collect(*arguments: str) -> list[str]:
+    command = [sys.executable, "-m", "pytest", "--collect-only", "--quiet", *arguments]
+    lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
+    return [line for line in lines if line.startswith("tests/")]
 
 
-def test_every_part_has_a_make_target_and_a_workflow_job() -> None:
-    makefile = (ROOT / "Makefile").read_text()
-    assert re.findall(r"^test-(\w+):.*\n\t.* --part \1 ", makefile, re.M) == list(PARTS)
-    workflow = (ROOT / ".github/workflows/tests.yml").read_text()
-    (others,) = re.findall(r"^ +part: \[(.*)\]$", workflow, re.M)
-    assert ("python", *others.split(", ")) == PARTS
+@pytest.mark.slow
+def test_each_test_is_in_one_suite_and_the_main_suite_covers_each_component() -> None:
+    main, extra = (
+        collect(f"--suite={suite}", "--group=cpu") + collect(f"--suite={suite}", "--group=timed")
+        for suite in SUITES
+    )
+    assert sorted(main + extra) == sorted(collect())
+    assert [each for each in PREFIXES if not any(test.startswith(each) for test in main)] == []
+    assert all(test.startswith(PREFIXES) for test in main if test.startswith("tests/live/"))
+
+
+@pytest.mark.parametrize("failing", ["", "test", "test-extra", "lint"])
+def test_ci_runs_each_target_once_and_ends_with_all_results(tmp_path: Path, failing: str) -> None:
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+    (tmp_path / "Makefile").write_text(
+        "test: main\ntest-extra: extra\n"
+        f"test test-extra lint:\n\t@echo ran $@; test $@ != '{failing}'\n"
+        "main extra:\n\t@cd build/test-logs && mkdir $@ && echo summary $@ >$@/summary.txt\n"
+    )
+    done = subprocess.run(tmp_path / ".ci/run", capture_output=True, text=True, check=False)
+    assert done.returncode == bool(failing), done.stderr
+    steps = re.findall(r"^(?:ran|summary) (.*)", done.stdout, re.M)
+    assert steps == ["test", "test-extra", "lint", *SUITES]
 
 
 def test_workflow_covers_every_supported_python_version() -> None:
@@ -164,10 +164,3 @@ def test_workflow_covers_every_supported_python_version() -> None:
     workflow = (ROOT / ".github/workflows/tests.yml").read_text()
     (versions,) = re.findall(r"^ +python: \[(.*)\]$", workflow, re.M)
     assert re.findall(r"3\.\d+", versions) == re.findall(r":: (3\.\d+)", " ".join(classifiers))
-
-
-def test_extended_files_exist_and_keep_the_parts_of_their_tools() -> None:
-    for file in EXTENDED_FILES:
-        assert file.exists()
-        assert part_of((), file) == "extended"
-        assert part_of(("netns",), file) == "netns"

@@ -17,7 +17,7 @@ from tests.sim.runs import run_world
 
 pytestmark = pytest.mark.slow
 
-#: `make test` replaces agents after this many steps, for each topology and kind of replacement.
+#: `make test-all` replaces agents after this many steps, for each topology and kind of replacement.
 SAMPLE_SIZE: Final = 3
 #: One for each store. A star uses that of the mesh, and has members as NATS mode does.
 TOPOLOGIES: Final = (Topology.MESH, Topology.NATS)

@@ -56,7 +56,7 @@ class RunningDemo:
 
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
-    """The README's first command; `make test-browser LONG=1` runs it in a fresh clone."""
+    """The README's first command; with SUPVISORS_LIVE_LONG=1 it runs in a fresh clone."""
     directory = tmp_path_factory.mktemp("stranger")
     tree = ROOT
     if LONG:

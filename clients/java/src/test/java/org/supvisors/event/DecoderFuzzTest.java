@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Timeout;
 
 /**
  * Checks that any frames yield a message or a {@link WireException}. The inputs are mutated test
- * vectors. {@code make fuzz-java} runs each test for ten minutes; a normal build runs it briefly.
+ * vectors. {@code make fuzz-clients} runs each for ten minutes; a normal build runs it briefly.
  */
 @Timeout(value = 15, unit = TimeUnit.MINUTES)
 class DecoderFuzzTest {
