@@ -63,8 +63,10 @@ def source() -> str:
 
 
 def _method(spec: CommandSpec) -> str:
-    needed = [_declared(each) for each in spec.parameters if each.default is None]
-    optional = [_declared(each) for each in spec.parameters if each.default is not None]
+    # The content of a file is positional even if it has a default.
+    positional = [p for p in spec.parameters if p.default is None or p.name == "text"]
+    needed = list(map(_declared, positional))
+    optional = [_declared(each) for each in spec.parameters if each not in positional]
     signature = ", ".join(["self", *needed, *(["*", *optional] if optional else [])])
     call = f"self._call({', '.join([repr(spec.name), *(p.name for p in spec.parameters)])})"
     result = inspect.formatannotation(spec.result).replace("supvisors.api.", "")

@@ -78,7 +78,6 @@ def lines(path: str) -> list[dict[str, object]]:
                     "digest": "",
                     "file": "",
                     "applied_ns": 0,
-                    "is_reload": False,
                 },
             },
         ),

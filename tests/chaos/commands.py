@@ -33,7 +33,7 @@ class RpcAction(StrEnum):
     ENABLE = "enable"
     DRAIN = "drain"
     UNDRAIN = "undrain"
-    RELOAD_RULES = "reload_rules"
+    APPLY_RULES = "apply_rules"
     SUPERVISORCTL_START = "supervisorctl_start"
     SUPERVISORCTL_STOP = "supervisorctl_stop"
 
@@ -116,7 +116,7 @@ def _targets(action: RpcAction, hosts: Sequence[str]) -> Sequence[str]:
             return APPLICATIONS
         case RpcAction.ROLLING_RESTART:
             return ("web:*", "web:proxy")
-        case RpcAction.RELOAD_RULES:
+        case RpcAction.APPLY_RULES:
             return ("",)
         case _:
             return tuple(PROGRAMS)

@@ -138,7 +138,7 @@ def _invoke(rpc: Any, planned: PlannedCommand) -> None:
             rpc.supervisor.startProcess(planned.target)
         case RpcAction.SUPERVISORCTL_STOP:
             rpc.supervisor.stopProcess(planned.target)
-        case RpcAction.RELOAD_RULES:
+        case RpcAction.APPLY_RULES:
             method()
         case RpcAction.ROLLING_RESTART:
             method(planned.target, planned.at_a_time)

@@ -269,7 +269,7 @@ class Runner:
         host = hosts[storm.number % len(hosts)]
         given = (*storm.commands, *storm.calm_commands)
         undo = [PlannedCommand(UNDO[c.action], host, c.target) for c in given if c.action in UNDO]
-        self.issue([*dict.fromkeys(undo), PlannedCommand(RpcAction.RELOAD_RULES, host)])
+        self.issue([*dict.fromkeys(undo), PlannedCommand(RpcAction.APPLY_RULES, host)])
         if undo:  # programs may start now, and a restart is rejected until they have
             self.settle()
         self.issue(

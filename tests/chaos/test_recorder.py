@@ -199,7 +199,7 @@ def test_a_clock_step_reaches_supervisord_and_the_agent(testbed: Testbed) -> Non
         host.clock.set(ahead_s)
         before_s = now()
         earliest_s = time.time() + ahead_s
-        issue(testbed, RpcAction.RELOAD_RULES, "")
+        issue(testbed, RpcAction.APPLY_RULES, "")
         assert int(earliest_s) <= host.supervisord.info(JOB)["now"] <= time.time() + ahead_s
         entries = host.supervisord.rpc().supvisors.get_history(3600)
         dates_s = [entry["date_ms"] / 1000 for entry in entries]

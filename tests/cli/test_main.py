@@ -77,7 +77,7 @@ def test_commands_that_contact_supervisord_accept_the_conf_option(name: str) -> 
         "debug record",
         "debug loglevel",
         "rules show",
-        "rules reload",
+        "rules apply",
         "cluster restart",
         "cluster shutdown",
     ],

@@ -121,11 +121,11 @@ def test_control_characters_from_any_source_are_escaped_on_a_terminal(tmp_path: 
     assert "␛]0;owned␇" in shown
     answers = {
         "tail_process": f"a\tb\n{CLEAR}",
-        "reload_rules": CLEAR,
+        "apply_rules": {"source": CLEAR, "changes": [CLEAR], "warnings": [], "digest": "", "previous_digest": ""},
         "stop_process": refused("FAILED", CLEAR),
     }
     with serving(Stub(**answers), tmp_path) as asked:
-        for words in ("tail web:db", "rules reload", "stop web:db"):
+        for words in ("tail web:db", "rules apply --dry-run", "stop web:db"):
             message = on_terminal(*words.split(), "-c", asked)
             assert CLEARS in message
             shown += message

@@ -1,4 +1,4 @@
-"""The output of `supvisors rules show` and `supvisors rules reload`."""
+"""The output of `supvisors rules show` and `supvisors rules apply`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.commands.rules import reload_rules, show
+from supvisors.cli.commands.rules import show
+from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.client.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
@@ -133,18 +134,9 @@ def test_show_supports_json_output(tmp_path: Path, capsys: pytest.CaptureFixture
     }
 
 
-def test_reload_prints_the_result_for_each_host(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    stub = Stub(reload_rules="alpha: applied\nbeta: unchanged")
-    with serving(stub, tmp_path) as conf:
-        reload_rules(conf=conf)
-        assert capsys.readouterr().out == "alpha: applied\nbeta: unchanged\n"
-        reload_rules(conf=conf, as_json=True)
-    assert json.loads(capsys.readouterr().out)["result"] == "alpha: applied\nbeta: unchanged"
 
 
-def test_reload_fails_with_the_location_of_an_invalid_rule(tmp_path: Path) -> None:
-    stub = Stub(reload_rules=refused("FAILED", "beta: rules.xml:4: not a whole number"))
+def test_apply_fails_with_the_location_of_an_invalid_rule(tmp_path: Path) -> None:
+    stub = Stub(apply_rules=refused("FAILED", "beta: rules.xml:4: not a whole number"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match=r"rules\.xml:4"):
-        reload_rules(conf=conf)
+        apply_rules(conf=conf)

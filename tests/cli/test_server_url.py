@@ -14,10 +14,10 @@ from tests.cli.harness import run
     [
         ("status -s supervisord.conf", 2, "neither http://HOST:PORT nor unix:///PATH"),
         ("-c supervisord.conf status -s http://alpha:9001", 2, "-s cannot be combined with -c"),
-        ("-s http://alpha:9001 rules reload -c supervisord.conf", 2, "cannot be combined"),
+        ("-s http://alpha:9001 rules apply -c supervisord.conf", 2, "cannot be combined"),
         ("status -s http://alpha:port", 1, "not a valid URL"),
         ("status -s http://ann:secret@alpha:9001", 1, "SUPVISORS_PASSWORD"),
-        ("rules -s unix:///nowhere/supervisor.sock reload", 1, "check the URL"),
+        ("rules -s unix:///nowhere/supervisor.sock apply", 1, "check the URL"),
         ("-s http://alpha:9001 check", 1, "-c CONF instead of -s URL"),
         ("-s http://alpha:9001 init", 1, "-c CONF instead of -s URL"),
     ],

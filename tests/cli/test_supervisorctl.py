@@ -120,7 +120,6 @@ def run(
         ("sdemote beta", ("demote", "beta"), "beta: demoted"),
         ("sabsent beta", ("absent", "beta"), "beta: absent"),
         ("srecover_quorum", ("recover_quorum",), "the reachable directors are taking over"),
-        ("sreload_rules", ("reload_rules",), "rules reloaded"),
         ("srestart", ("restart",), "restarting"),
         ("sshutdown", ("shutdown",), "shutting down"),
     ],

@@ -109,8 +109,8 @@ class _NoFiles:
     def check(self, text: bytes, file: str, processes: object) -> NoReturn:
         raise CommandRejectedError("FAILED", "no rules are accepted here")
 
-    def check_local_file(self, processes: object) -> None:
-        return None
+    def check_local_file(self, processes: object) -> NoReturn:
+        raise CommandRejectedError("FAILED", "no rules are accepted here")
 
     def make(self) -> NoReturn:
         raise CommandRejectedError("FAILED", "no backup is made here")

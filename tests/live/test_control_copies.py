@@ -92,13 +92,13 @@ def other_rules_want_one_copy(hosts: Cluster) -> None:
     rpc = hosts.by_name["gamma"].rpc().supvisors
     file = hosts.directory / "rules.xml"
     file.write_text(RULES.replace("each", "one"))
-    rpc.reload_rules()
+    rpc.apply_rules()
     wait_copies(hosts, "e:e", hosts.names)
     wait_for(lambda: hosts.status("gamma")["supvisors"]["statename"] == "CONCILIATION", hosts.logs)
     assert rpc.conciliate("SENICIDE") is True
     wait_copies(hosts, "e:e", ["beta"])
     file.write_text(RULES)
-    rpc.reload_rules()
+    rpc.apply_rules()
     wait_copies(hosts, "e:e", hosts.names)
 
 

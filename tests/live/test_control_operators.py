@@ -20,7 +20,7 @@ ROUNDS: Final = 5
 NAME: Final = "ingest:replay"
 
 
-def test_concurrent_starts_run_one_copy_and_only_valid_rules_reload(tmp_path: Path) -> None:
+def test_concurrent_starts_run_one_copy_and_only_valid_rules_apply(tmp_path: Path) -> None:
     with managed(tmp_path) as hosts:
         hosts.start()
         for _ in range(ROUNDS):
@@ -74,8 +74,8 @@ def changed_rules(hosts: Cluster, rules: Path) -> None:
     assert '<program name="replay"/>' in text
     rules.write_text(text.replace('<program name="replay"/>', changed))
     assert loadings(hosts) == [0, 0, 0]  # not before the reload
-    reported = hosts.by_name["beta"].rpc().supvisors.reload_rules()
-    assert [line.partition(":")[0] for line in reported.splitlines()] == [*hosts.names]
+    reported = hosts.by_name["beta"].rpc().supvisors.apply_rules()
+    assert reported["hosts"] == dict.fromkeys(hosts.names, "applied")
     assert loadings(hosts) == [7, 7, 7]
     assert not changes(hosts, "alpha", begin)  # running programs are not affected
     wait_for(lambda: not hosts.status("alpha")["warnings"], lambda: str(hosts.status("alpha")))
@@ -88,7 +88,7 @@ def broken_rules(hosts: Cluster, rules: Path) -> None:
     broken = text.replace(">7</expected_loading>", ">seven</expected_loading>")
     rules.write_text(broken.replace("<start_sequence>4<", "<start_sequence>9<"))
     with pytest.raises(Fault) as refused:
-        hosts.by_name["gamma"].rpc().supvisors.reload_rules()
+        hosts.by_name["gamma"].rpc().supvisors.apply_rules()
     output = refused.value.faultString
     assert f"{rules}, line {line}" in output or f"{rules}:{line}" in output, output
     assert "seven" in output

@@ -79,7 +79,7 @@ def test_late_process_is_not_said_to_have_missed_a_limit_that_was_raised(tmp_pat
         shop.start("db")
         shop.wait("db", "LATE", "within 1 s")
         edit(tmp_path / "rules.xml", 'within="1"', 'within="600"')
-        shop.host.rpc().supvisors.reload_rules()
+        shop.host.rpc().supvisors.apply_rules()
         shop.wait("db", "LATE", "within its previous limit")
 
 
@@ -110,7 +110,7 @@ def test_hanging_checks_of_many_programs_do_not_delay_another_program(tmp_path: 
         (tmp_path / "rules.xml").write_text(f"<root>{rule}</root>")
         edit(shop.host.conf, "'echo $$", "'[ $SUPVISORS_PROCESS = shop:db ] && exit || echo $$")
         shop.host.rpc().supervisor.reloadConfig()
-        shop.host.rpc().supvisors.reload_rules()
+        shop.host.rpc().supvisors.apply_rules()
         shop.file("hostile.pids").touch()
 
         def commands() -> list[int]:

@@ -267,7 +267,7 @@ CONTROLS: Final = [
     Case(Call("fence", ("gamma",), "fence gamma"), joined, fenced),
     Case(Call("unfence", ("gamma",), "unfence gamma"), fenced, joined),
     Case(Call("absent", ("gamma",), "absent gamma"), gone, forgotten),
-    Case(Call("reload_rules", (), "rules reload"), lambda _: None, lambda _: None),
+    Case(Call("apply_rules", (), "rules apply --yes"), lambda _: None, lambda _: None),
 ]
 
 
@@ -300,7 +300,6 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: Cluster) -> None:
     # tests/live/test_one_host.py
     tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
     tried_here |= {"move_process", "keep_copy"}
-    tried_here.add("apply_rules")  # tests/live/test_rules_apply.py
     tried_here |= {"get_backup", "restore_backup"}  # tests/live/test_backup.py
     tried_here.add("recover_quorum")  # tests/live/test_recovery.py
     # tests/live/test_member_commands.py

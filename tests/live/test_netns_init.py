@@ -143,7 +143,7 @@ def test_user_program_fails_over_after_following_the_rules_file_instructions(hos
     for host in hosts.by_name.values():
         rules = host.directory / "supvisors-rules.xml"
         rules.write_text(re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", rules.read_text()))
-    hosts.run("alpha", "rules", "reload")
+    hosts.run("alpha", "rules", "apply", "--yes")
     hosts.run("alpha", "start", "mine")
     hosts.wait_running({**example_on("alpha"), "mine:mine": ["alpha"]}, *NAMES)
 

@@ -292,7 +292,7 @@ def go_on(admin: Administrator) -> None:
     hosts = admin.hosts
     # the rules name gamma, and so does address_list
     assert admin.findings("alpha") == []
-    hosts.by_name["alpha"].rpc().supvisors.reload_rules()
+    hosts.by_name["alpha"].rpc().supvisors.apply_rules()
     admin.restart_agent("beta")
     admin.wait_cluster("alpha", "beta")
 

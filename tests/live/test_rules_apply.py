@@ -168,31 +168,39 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         hosts.start()
         beta = hosts.by_name["beta"].rpc().supvisors
 
-        # The old files are outdated on purpose, and a reload must not bring them back.
+        # The old files are outdated on purpose, and must not come back by default.
         beta.apply_rules(rules(2))
         assert "not in use" not in warnings(hosts, "beta")
         with pytest.raises(Fault, match="older than the active rules"):
-            beta.reload_rules()
+            beta.apply_rules()
 
         # An invalid edit changes nothing, and does not keep the agent from starting.
         files["beta"].write_text(rules("three"))
         with pytest.raises(Fault, match="three"):
-            beta.reload_rules()
+            beta.apply_rules()
         hosts.by_name["beta"].ctl("restart", "supvisors")
         hosts.wait_operation()
         assert loading(hosts, "beta") == 2
         wait_for(lambda: f"{files['beta']} is not in use" in warnings(hosts, "alpha"), hosts.logs)
 
-        # After a reload, the files of all hosts are expected to match.
-        files["beta"].write_text(rules(3))
-        assert [line.split(" (")[0] for line in beta.reload_rules().splitlines()] == [
-            "alpha: applied",
-            "beta: applied",
-        ]
-        assert [loading(hosts, name) for name in hosts.names] == [3, 3]
+        # The untouched file of the other host causes no warning, and cannot undo the change.
+        files["beta"].write_text(rules(3).replace("</root>", '<application name="new"/></root>'))
+        assert "applied on alpha, beta" in run(hosts, "beta", "rules", "apply", "--yes").stdout
+        assert "- application new" in run(hosts, "alpha", "rules", "apply", "--yes").stderr
+        wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)
+
+        # The preview of an edited file shows what it would remove.
+        files["alpha"].write_text("<root/>")
+        preview = run(hosts, "alpha", "rules", "apply").stdout
+        assert f"{files['alpha']} on alpha" in preview
+        assert "including failover: station" in preview
         assert f"{files['alpha']} is not in use" in warnings(hosts, "alpha")
+        files["alpha"].write_text("")  # an empty file does not select the default
+        assert "is empty" in hosts.by_name["beta"].ctl("sapply_rules", str(files["alpha"]))
+        assert [loading(hosts, name) for name in hosts.names] == [3, 3]
         files["alpha"].unlink()
         wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)
+        assert "alpha: applied" in hosts.by_name["beta"].ctl("sreload_rules")
 
 
 @pytest.mark.long("live-long")
@@ -239,8 +247,8 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         wait_for(lambda: flags() == (True, False), hosts.logs)
 
         (tmp_path / "alpha" / "rules_b.xml").write_text(MODEL.format(2))
-        assert api.reload_rules().count(": applied") == 2
-        assert "not in use" in warnings(hosts, "beta")
+        assert api.apply_rules()["hosts"] == dict.fromkeys(hosts.names, "applied")
+        assert str(tmp_path / "beta" / "rules_") not in warnings(hosts, "beta")
         assert f"{tmp_path / 'alpha'}/rules_b.xml is not in use" not in warnings(hosts, "alpha")
 
         # The stored rules do not depend on the files.

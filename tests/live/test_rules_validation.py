@@ -58,7 +58,7 @@ def assert_rejected(hosts: Cluster, text: str, error: str, *, by_api: bool = Tru
         ["rules", "check", file],
         ["rules", "apply", file, "--dry-run"],
         ["rules", "apply", file, "--yes"],
-        ["rules", "reload"],
+        ["rules", "apply", "--yes"],
     )
     with ThreadPoolExecutor() as pool:
         results = pool.map(lambda command: run(hosts, "alpha", *command), commands)
@@ -68,7 +68,7 @@ def assert_rejected(hosts: Cluster, text: str, error: str, *, by_api: bool = Tru
         with pytest.raises(Fault, match=error):
             alpha.rpc().supvisors.apply_rules(text)
         with pytest.raises(Fault, match=error):
-            alpha.rpc().supvisors.reload_rules()
+            alpha.rpc().supvisors.apply_rules()
     assert hosts.status("alpha")["rules"] == digests
 
 

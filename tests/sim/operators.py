@@ -120,7 +120,7 @@ class Operators:
             self.issue(host, action, ALL, waits=self._all_rng.random() < 0.6)
             return
         if self._rng.random() < RELOAD:
-            self.reload_rules(host)
+            self.apply_rules(host)
             return
         (action,) = self._rng.choices(list(self._weights), list(self._weights.values()))
         target = self._random_target(action)
@@ -179,9 +179,9 @@ class Operators:
         )
         self._send(host, command, *self._method(command, target))
 
-    def reload_rules(self, host: str) -> None:
+    def apply_rules(self, host: str) -> None:
         """Install the rules file of a host on all hosts."""
-        self._send(host, None, "reload_rules")
+        self._send(host, None, "apply_rules", "", "", False)
 
     def change_role(self, host: str, method: str, name: str) -> None:
         """Call `promote` or `demote` at a host."""

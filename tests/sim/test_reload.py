@@ -35,7 +35,7 @@ class RuleEditors:
         self._edits += 1
         edited = self._rng.choice([host for host in hosts if not host.setting.is_member])
         edited.rules_file = f"edit {self._edits}"
-        self._world.operators.reload_rules(edited.address)
+        self._world.operators.apply_rules(edited.address)
         for host in hosts:
             if not self._world.plan.gentle and _leads(host.agent) and self._rng.random() < 0.5:
                 delay_s = self._rng.uniform(0.0, DEATH_S)

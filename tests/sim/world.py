@@ -273,7 +273,7 @@ class World:
         change = recorded.RulesChange(self.scheduler.now_s, self.workload.edited_rules)
         self.history.rules_changes.append(change)
         self.hosts[host].rules_file = EDITED
-        self.operators.reload_rules(host)
+        self.operators.apply_rules(host)
         self.scheduler.run(self.scheduler.now_s + STEADY_S)
 
     def _bring_back(self, host: Host) -> None:

@@ -272,12 +272,13 @@ def test_ui_stops_and_starts_all_applications(tab: Tab, shop: Shop) -> None:
         assert [len(shop.places(name)) for name in SERVICES] == [count] * len(SERVICES)
 
 
-def test_ui_reloads_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop: Shop) -> None:
+def test_ui_applies_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop: Shop) -> None:
     (shop.cluster.directory / "rules.xml").write_text(RULES.replace(">3<", ">7<"))
     tab.header.get_by_role("link", name="Cluster").click()
-    tab.button("Reload rules").click()
-    tab.page.get_by_role("alertdialog").get_by_role("button", name="Reload rules").click()
-    finish(tab, "Reload rules")
+    tab.button("Apply rules").click()
+    expect(tab.page.locator("dialog")).to_contain_text("start_sequence 3 -> 7")
+    tab.page.locator("dialog").get_by_role("button", name="Apply rules").click()
+    finish(tab, "Apply rules")
     tab.go("processes?show=process:shop:web_9&tab=rules")
     expect(tab.detail).to_contain_text("start_sequence7")
 

@@ -244,12 +244,12 @@ def test_success_fades_and_failure_stays(context: BrowserContext, demo: RunningD
     tab.button("Start").click()
     expect(tab.command_result("Start office:printer")).to_contain_text("failed")
     tab.go("settings?show=cluster")
-    tab.button("Reload rules").click()
-    tab.page.get_by_role("alertdialog").get_by_role("button", name="Reload rules").click()
+    tab.button("Apply rules").click()
+    tab.page.locator("dialog").get_by_role("button", name="Apply rules").click()
     tab.page.mouse.move(0, 0)
-    expect(tab.command_result("Reload rules")).to_contain_text("done")
+    expect(tab.command_result("Apply rules")).to_contain_text("done")
     tab.page.evaluate("document.documentElement.style.setProperty('--fade-after', '0s')")
-    expect(tab.command_result("Reload rules")).to_have_count(0)
+    expect(tab.command_result("Apply rules")).to_have_count(0)
     expect(tab.command_result("Start office:printer")).to_have_css("opacity", "1")
 
 

@@ -12,7 +12,7 @@ from tests.live.harness import alive, wait_for
 from tests.web.harness import PROGRAMS, Caller, Host, Response
 
 #: Listed by hand, so that a wrong role in the command table fails this test.
-ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
+ADMIN = set("fence unfence absent restart shutdown test_hook".split())
 ADMIN |= {"apply_rules", "get_backup", "restore_backup"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"promote", "demote", "replace_address"}

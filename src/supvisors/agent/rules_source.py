@@ -124,10 +124,10 @@ class RulesSource:
 
     def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate a rules file for this cluster, and compare it with the active rules."""
-        return self._check({file: text}, processes, is_reload=False)
+        return self._check({file: text}, processes)
 
     def _check(
-        self, files: Mapping[str, bytes], processes: ProcessNames, *, is_reload: bool
+        self, files: Mapping[str, bytes], processes: ProcessNames
     ) -> CheckedRules:
         try:
             rules, warnings = parse_files(files, self._host_names(), self._settings())
@@ -140,18 +140,22 @@ class RulesSource:
             raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
         data = base64.b64encode(zlib.compress(rules.text)).decode()
         name = rules.file[-FILE_NAME_LENGTH_MAX:]
-        record = RulesRecord(0, data, rules.digest, name, time.time_ns(), is_reload)
+        record = RulesRecord(0, data, rules.digest, name, time.time_ns())
         active = self._active()
         return CheckedRules(
             record, rules, active.digest, list(changes(active, rules)), list(map(str, warnings))
         )
 
-    def check_local_file(self, processes: ProcessNames) -> CheckedRules | None:
-        """Validate this host's rules files; return their rules and changes, or None without any."""
+    def check_local_file(self, processes: ProcessNames) -> CheckedRules:
+        """Validate this host's rules files, which must not be older than the active rules."""
         settings = self._settings()
-        if not settings.has_rules_files:
-            return None
         host = settings.local.name
+        if not settings.has_rules_files:
+            problem = (
+                f"the rules were not changed, because rules_file is not set on {host}. "
+                "Hint: run 'supvisors rules apply FILE'"
+            )
+            raise CommandRejectedError("FAILED", problem)
         try:
             files = read_configured_files(settings, lambda _option: (host, None))
             # The removal of a file that a glob matched changes only its directory.
@@ -160,12 +164,12 @@ class RulesSource:
         except (ConfigError, OSError) as error:
             problem = f"the rules were not changed, because {host} cannot read them: {error}"
             raise CommandRejectedError("FAILED", problem) from error
-        checked = self._check(files, processes, is_reload=True)
+        checked = self._check(files, processes)
         if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
-            file = " ".join(files)
             problem = (
-                f"the rules were not changed, because {file} on {host} is older than the active "
-                f"rules. Hint: to go back to that file, run 'supvisors rules apply {file}' there"
+                f"the rules were not changed, because {' '.join(files)} on {host} is older than "
+                f"the active rules. It would undo later changes: {'; '.join(checked.changes)}. "
+                f"Hint: edit and apply {self.stored.file} on the host from which it was applied"
             )
             raise CommandRejectedError("FAILED", problem)
         return checked
@@ -198,8 +202,7 @@ class RulesSource:
             return
         try:
             version = [(status.st_ino, status.st_ctime_ns) for status in map(os.stat, paths)]
-            # After `rules apply`, the old files on all hosts are known to be outdated.
-            if not stored.is_reload and all(ns < self._edited_after_ns for _, ns in version):
+            if all(ns < self._edited_after_ns for _, ns in version):
                 return
             if version != self._file_digest[0]:
                 files = {path: read_file(path) for path in paths}
@@ -211,8 +214,8 @@ class RulesSource:
             file = " ".join(paths)
             yield (
                 f"the rules file {file} is not in use, and differs from the rules that the cluster "
-                f"has stored. Hint: run 'supvisors rules apply {file}' to use it on all hosts, or "
-                "update or delete the file"
+                "has stored. Hint: 'supvisors rules apply --dry-run' on "
+                f"{settings.local.name} shows the differences. If the file is outdated, delete it"
             )
 
     def host_warnings(self) -> Iterator[str]:

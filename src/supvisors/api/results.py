@@ -546,12 +546,13 @@ class CheckBody(TypedDict):
 
 
 class RulesBody(TypedDict):
-    """New rules, and how they differ from the previous ones.
+    """New rules, the file that is their `source`, and how they differ from the previous ones.
 
     `hosts` is empty for a dry run. Otherwise each host is `applied`, `pending` (it has not
     confirmed the rules yet) or `away` (it is not RUNNING, and gets them when it returns).
     """
 
+    source: str
     digest: str
     previous_digest: str
     changes: list[str]

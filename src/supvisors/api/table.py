@@ -190,7 +190,7 @@ _ONLY_DEAD = Parameter(
     "only_dead", bool, "Remove no host unless all of them are dead.", default=False
 )
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
-_TEXT = Parameter("text", str, "The content of a rules file.")
+_TEXT = Parameter("text", str, "The content of a rules file. The default is the configured file.", "")
 _RULES_FILE = Parameter("file", str, "The name of that file, for error messages.", "")
 _DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=False)
 _FORCE = Parameter("force", bool, "Accept a backup of another cluster.", default=False)
@@ -244,16 +244,14 @@ _ROWS: Final = (
     CommandSpec("invite", _ADMIN, "POST /cluster/invite",
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES, _INVITED), str, details="Keep it secret."),
-    CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
-                "Install this host's rules file on all hosts.", (), str, is_slow=True),
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
-                "Validate the text of a rules file, and install it on all hosts.",
+                "Install a rules file on all hosts, by default the configured one.",
                 (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True, is_slow=True),
     CommandSpec("get_backup", _ADMIN, "GET /backup",
                 "Return the text of a backup of the cluster's state, without secrets.", (), str),
     CommandSpec("restore_backup", _ADMIN, "POST /backup/restore",
                 "Restore a backup, keeping everything that is newer.",
-                (replace(_TEXT, help="The content of a backup file."), _DRY_RUN, _FORCE),
+                (Parameter("text", str, "The content of a backup file."), _DRY_RUN, _FORCE),
                 results.RestoreBody, takes_file=True, is_slow=True),
     CommandSpec("restart", _ADMIN, "POST /cluster/restart",
                 "Stop all applications in stop order, then restart every supervisord.",

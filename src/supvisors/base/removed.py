@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 REPLACEMENTS: Final = {
-    "command": {"get_board": "get_summary"},
+    "command": {"get_board": "get_summary", "reload_rules": "apply_rules"},
     "route": {
         "/api/v1/board": "/api/v1/summary",
         "/api/v1/happenings": "/api/v1/cluster/history",
+        "/api/v1/rules/reload": "/api/v1/rules/apply",
         "/api/v1/site/invite": "/api/v1/cluster/invite",
         "/api/v1/site/remove": "/api/v1/cluster/remove",
         "/api/v1/site/restart": "/api/v1/cluster/restart",

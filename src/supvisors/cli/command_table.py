@@ -114,6 +114,7 @@ REMOVED: Final = {
     "conflicts": "status --conflicts",
     "availability": "status --availability",
     "site": "cluster",
+    "rules reload": "rules apply",
 }
 #: Commands whose function takes one name, and is wrapped to accept several names.
 _MULTI_NAME_COMMANDS: Final = frozenset(

@@ -73,12 +73,10 @@ class CommandMethods:
         """Create an invitation with which one new host can join the cluster."""
         return cast(str, self._call("invite", minutes, name))
 
-    def reload_rules(self) -> str:
-        """Install this host's rules file on all hosts."""
-        return cast(str, self._call("reload_rules"))
-
-    def apply_rules(self, text: str, *, file: str = "", dry_run: bool = False) -> results.RulesBody:
-        """Validate the text of a rules file, and install it on all hosts."""
+    def apply_rules(
+        self, text: str = "", *, file: str = "", dry_run: bool = False
+    ) -> results.RulesBody:
+        """Install a rules file on all hosts, by default the configured one."""
         return cast(results.RulesBody, self._call("apply_rules", text, file, dry_run))
 
     def get_backup(self) -> str:
@@ -429,7 +427,6 @@ class AsyncCommandMethods:
     get_availability = _async(CommandMethods.get_availability)
     conciliate = _async(CommandMethods.conciliate)
     invite = _async(CommandMethods.invite)
-    reload_rules = _async(CommandMethods.reload_rules)
     apply_rules = _async(CommandMethods.apply_rules)
     get_backup = _async(CommandMethods.get_backup)
     restore_backup = _async(CommandMethods.restore_backup)

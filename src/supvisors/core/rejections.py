@@ -62,7 +62,7 @@ def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False)
     if allowed is ExtraArgs.NONE:
         return (
             f"{namespec} accepts no extra arguments because its rule sets extra_args to none. "
-            "Start it without arguments, or change the rule and run 'supvisors rules reload'"
+            "Start it without arguments, or change the rule and run 'supvisors rules apply'"
         )
     if allowed is ExtraArgs.ALL or is_here:
         return ""

@@ -41,6 +41,8 @@ def _content(path: str) -> str:
             text = file.read()
     except (OSError, ValueError) as error:
         raise UsageError(f"cannot read {path} ({error})") from error
+    if not text:
+        raise UsageError(f"{path} is empty")
     if in_xml(text) != text:
         raise UsageError(f"{path} contains control characters")
     return text

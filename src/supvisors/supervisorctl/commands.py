@@ -139,7 +139,7 @@ COMMANDS = {
     "sunfence": Command("unfence", "address", "unfenced"),
     "sabsent": Command("absent", "address", "absent"),
     "srecover_quorum": Command("recover_quorum", done="the reachable directors are taking over"),
-    "sreload_rules": Command("reload_rules", done="rules reloaded"),
+    "sreload_rules": Command("apply_rules"),
     "sapply_rules": Command("apply_rules", "path name dry_run"),
     "sbackup": Command("get_backup"),
     "srestore": Command("restore_backup", "path dry_run force"),

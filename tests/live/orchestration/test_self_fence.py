@@ -87,7 +87,7 @@ def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_progr
         for each in scenario.hosts.by_name.values():
             rules = each.directory / "rules.xml"
             rules.write_text(rules.read_text().replace(f"_fence>{old_s}<", f"_fence>{new_s}<"))
-        master.reload_rules()
+        master.apply_rules()
         wait_explained(f"its self_fence is {old_s} and not {new_s} as in the rules")
 
     def wait_explained(text: str) -> None:

@@ -82,8 +82,7 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const labels = actions
     .filter((action) => whyOff(action) === reason)
     .map((action) => action.label);
-  const Confirmation =
-    confirming?.dryRun || confirming?.phrase || confirming?.field ? ActionDialog : InPlace;
+  const Confirmation = confirming ? confirmationOf(confirming) : InPlace;
   return (
     <div
       class="acts"
@@ -134,6 +133,11 @@ interface ConfirmationProps {
   end: (action?: Action) => void;
 }
 
+function confirmationOf({ command, dryRun, phrase, field }: Action) {
+  if (command === "apply_rules") return RulesDialog;
+  return dryRun || phrase || field ? ActionDialog : InPlace;
+}
+
 function Buttons({ action, off, end }: ConfirmationProps) {
   return (
     <div class="controls choices">
@@ -178,6 +182,40 @@ function InPlace(props: ConfirmationProps) {
       </p>
       <Buttons {...props} />
     </div>
+  );
+}
+
+function RulesDialog({ action, off, end }: ConfirmationProps) {
+  const version = JSON.stringify(clusterSummary.value.rules);
+  const preview = useQuery("apply_rules", { dry_run: true }, { version });
+  const whyNot = off || preview.problem || (preview.value ? "" : "the preview is still loading");
+  return (
+    <Dialog title={`${action.title}?`} close={() => end()}>
+      <p>{action.consequence}</p>
+      <div class="scroll preview" tabIndex={0}>
+        <Answered answer={preview}>
+          {({ result }) =>
+            result && (
+              <div class="steps">
+                <p class="quiet">Rules from {result.source}</p>
+                {result.warnings.map((text) => (
+                  <p class="problem" key={text}>
+                    {text}
+                  </p>
+                ))}
+                {result.changes.map((text) => (
+                  <p key={text}>
+                    <code>{text}</code>
+                  </p>
+                ))}
+                {!result.changes.length && <p>No rule would change.</p>}
+              </div>
+            )
+          }
+        </Answered>
+      </div>
+      <Buttons action={action} off={whyNot} end={end} />
+    </Dialog>
   );
 }
 

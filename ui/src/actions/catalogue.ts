@@ -345,9 +345,9 @@ export function clusterActions(): Action[] {
         "Starts the first process that is down, can start, and whose name matches a regular expression.",
     },
     {
-      label: "Reload rules",
-      command: "reload_rules",
-      consequence: "The rules file of this host is installed on all hosts.",
+      label: "Apply rules",
+      command: "apply_rules",
+      consequence: "The configured rules file replaces the rules of all hosts.",
     },
     {
       label: "Restart cluster",

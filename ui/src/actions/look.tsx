@@ -41,7 +41,7 @@ const ICONS: Record<string, LucideIcon> = {
   undrain: LogIn,
   fence: Shield,
   unfence: ShieldOff,
-  reload_rules: FileCheck,
+  apply_rules: FileCheck,
   shutdown: Power,
 };
 

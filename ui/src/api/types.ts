@@ -264,6 +264,7 @@ export interface HostFacts extends ExitFacts {
 
 /** The result types of the read-only commands. */
 export interface Results {
+  apply_rules: { result: { source: string; changes: string[]; warnings: string[] } };
   why: Why;
   why_application: ProcessReason[];
   get_process_facts: HostFacts[];

@@ -98,8 +98,8 @@ class RulesChecker(Protocol):
     def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate the content of a rules file."""
 
-    def check_local_file(self, processes: ProcessNames) -> CheckedRules | None:
-        """Validate this host's `rules_file`; return None if the option is not set."""
+    def check_local_file(self, processes: ProcessNames) -> CheckedRules:
+        """Validate this host's rules files, which must not be older than the active rules."""
 
 
 class BackupFiles(Protocol):

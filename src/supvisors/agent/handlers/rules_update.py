@@ -1,4 +1,4 @@
-"""The commands that replace the rules of the whole cluster."""
+"""The command that replaces the rules of the whole cluster."""
 
 from __future__ import annotations
 
@@ -28,12 +28,17 @@ NAMES_MAX: Final = 10
 def apply_rules(
     context: CommandContext, text: str, file: str, dry_run: bool
 ) -> RulesBody | Deferred[RulesBody]:
-    """Validate the text of a rules file, and store it as the rules of all hosts."""
-    name = file[-FILE_NAME_LENGTH_MAX:] or "rules.xml"
-    checked = _checker(context).check(
-        text.encode(errors="surrogatepass"), name, _processes(context)
-    )
+    """Store a text as the rules of all hosts, or this host's rules files if none is given."""
+    checker = context.rules_checker
+    assert checker is not None, "every agent has one"
+    if text or file:
+        source = file[-FILE_NAME_LENGTH_MAX:] or "rules.xml"
+        checked = checker.check(text.encode(errors="surrogatepass"), source, _processes(context))
+    else:
+        checked = checker.check_local_file(_processes(context))
+        source = f"{checked.record.file} on {context.view.local}"
     body = RulesBody(
+        source=source,
         digest=checked.record.digest,
         previous_digest=checked.previous_digest,
         changes=checked.changes,
@@ -47,31 +52,8 @@ def apply_rules(
     )
 
 
-def reload_rules(context: CommandContext) -> str | Deferred[str]:
-    """Store this host's rules file as the rules of all hosts; return one line for each host."""
-    lookup.check_master(context.view)
-    checked = _checker(context).check_local_file(_processes(context))
-    if checked is None:
-        problem = f"rules_file is not set on {context.view.local}"
-        if not any(digest for _, digest in context.view.rules):
-            return f"nothing to reload: {problem}"
-        raise CommandRejectedError("FAILED", f"{problem}. Hint: run 'supvisors rules apply FILE'")
-    texts = {
-        "applied": f"applied ({checked.record.digest})",
-        "pending": "has not confirmed the new rules yet. Hint: check with 'supvisors status'",
-        "away": "is not RUNNING, and gets the new rules when it returns",
-    }
-
-    def lines(_result: str) -> str:
-        hosts = _hosts(context, checked)
-        return "\n".join(f"{name}: {texts[state]}" for name, state in hosts.items())
-
-    return Deferred(_master_request(context, checked), lines)
 
 
-def _checker(context: CommandContext) -> RulesChecker:
-    assert context.rules_checker is not None, "every agent has one"
-    return context.rules_checker
 
 
 def _processes(context: CommandContext) -> dict[str, list[str]]:
@@ -126,6 +108,9 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
     if conflicting:
         yield f"these programs run on several hosts, and will be in conflict: {_names(conflicting)}"
     groups = {status.application_name for status in view.processes}
+    managed = filter(context.rules.is_managed, groups)
+    if removed := sorted(group for group in managed if not new.is_managed(group)):
+        yield f"these applications lose their rules, including failover: {_names(removed)}"
     if unknown := sorted(set(new.applications) - groups):
         yield f"no host has a group or program for these applications: {_names(unknown)}"
 

@@ -1,4 +1,4 @@
-"""`supvisors rules`: shows and reloads the active rules."""
+"""`supvisors rules`: shows the active rules."""
 
 from __future__ import annotations
 
@@ -77,22 +77,6 @@ def _rules(ctx: typer.Context) -> None:
         print(ctx.get_help())
 
 
-@rules.command("reload")
-def reload_rules(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Install this host's rules_file on all hosts.
-
-    This is a shortcut for 'supvisors rules apply' with the file that the option rules_file names.
-    It asks for no confirmation. If the file has an error, no host changes its rules. On a console
-    (a member that may send commands), the file of a director is used.
-    """
-    if (reading := local_conf(conf)) is not None:
-        with contextlib.suppress(ConfigError):  # the agent still has the previous options
-            settings = settings_of(reading)[0]
-            files = [] if settings.is_member else find_files(settings)
-            if files and all(os.access(file, os.R_OK) for file in files):
-                read_valid(files, reading)
-    result = server.connect(conf).reload_rules()
-    print_result("reload_rules", result, str(result), as_json)
 
 
 @rules.command("show")

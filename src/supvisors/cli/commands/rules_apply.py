@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from typing import Annotated, Any, Final
 
@@ -13,14 +14,15 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.setup.section import check_rules_files
+from supvisors.cli.setup.section import check_rules_files, settings_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
 from supvisors.config import ConfigError
-from supvisors.rules import read_file
+from supvisors.rules import find_files, read_file
+from supvisors.api.results import RulesBody
 
 _OUTCOMES: Final = {
     "applied": "applied on {hosts}",
@@ -31,13 +33,14 @@ _OUTCOMES: Final = {
 
 def apply_rules(
     files: Annotated[
-        list[str],
+        list[str] | None,
         typer.Argument(
-            metavar="FILE...",
+            metavar="[FILE]...",
             show_default=False,
-            help="The rules file to install, or several that form one set.",
+            help="The rules file to install, or several that form one set. "
+"The default is the configured rules_file or rules_files.",
         ),
-    ],
+    ] = None,
     dry_run: DryRunOption = False,
     yes: YesOption = False,
     as_json: JsonOption = False,
@@ -48,25 +51,34 @@ def apply_rules(
     The command validates the file, shows how it differs from the active rules, and asks for
     confirmation. The cluster then stores the rules, and uses them instead of each host's
     rules_file. Hosts that join or return later get them too. Running programs keep running.
+
+    Without FILE, the agent reads its own files, and rejects them if they are older than the active
+    rules. A console (a member that may send commands) uses the files of a director.
     """
-    paths = sorted(set(map(os.path.abspath, files)))
-    text = read_valid(sorted(set(files), key=os.path.abspath), local_conf(conf))
-    name = paths[0] if len(paths) == 1 else f"the combination of {', '.join(paths)}"
-    supervisord = server.find_server(conf)
+    reading = _local_conf(conf)
+    text = ""
+    name = ""
+    if files:
+        paths = sorted(set(map(os.path.abspath, files)))
+        text = _read_valid(sorted(set(files), key=os.path.abspath), reading)
+        name = paths[0] if len(paths) == 1 else f"the combination of {', '.join(paths)}"
+    elif reading is not None:
+        _check_configured_files(reading)
+    agent = server.connect(conf)
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not as_json:
-        preview = server.call_rpc(supervisord, "apply_rules", text, name, True)
+        preview = agent.apply_rules(text, file=name, dry_run=True)
         print_result("apply_rules", preview, _preview(preview), as_json)
     if dry_run:
         return
     if not yes:
         ask_user("All hosts will use these rules.")
-    result = server.call_rpc(supervisord, "apply_rules", text, name, False)
+    result = agent.apply_rules(text, file=name)
     print_result("apply_rules", result, _outcome(result), as_json)
 
 
-def local_conf(conf: str | None) -> ParsedConf | None:
+def _local_conf(conf: str | None) -> ParsedConf | None:
     """Return the configuration of the supervisord that is called, or None if `conf` is a URL."""
     if conf is not None and is_url(conf):
         return None
@@ -74,7 +86,16 @@ def local_conf(conf: str | None) -> ParsedConf | None:
     return reading if reading.parser is not None else None
 
 
-def read_valid(files: list[str], reading: ParsedConf | None) -> str:
+def _check_configured_files(reading: ParsedConf) -> None:
+    """Raise the errors that depend on supervisord.conf, which the agent cannot find."""
+    with contextlib.suppress(ConfigError):  # the agent still has the previous options
+        settings = settings_of(reading)[0]
+        files = [] if settings.is_member else find_files(settings)
+        if files and all(os.access(file, os.R_OK) for file in files):
+            _read_valid(files, reading)
+
+
+def _read_valid(files: list[str], reading: ParsedConf | None) -> str:
     """Return rules files as one text, or raise `CommandError` if `rules check` rejects them.
 
     The hosts and the options are left to the agent, which knows the ones that are in use.
@@ -91,14 +112,14 @@ def read_valid(files: list[str], reading: ParsedConf | None) -> str:
     return in_xml(found.rules.text.decode())  # XML-RPC cannot carry all characters of a comment
 
 
-def _preview(body: Any) -> str:
-    lines = [*body["changes"]] or ["no rule changes"]
+def _preview(body: RulesBody) -> str:
+    lines = [f"rules from {body['source']}:", *(body["changes"] or ["no rule changes"])]
     lines += (f"warning: {warning}" for warning in body["warnings"])
     lines.append(f"digest: {body['previous_digest'] or 'none'} -> {body['digest']}")
     return "\n".join(map(printable, lines))
 
 
-def _outcome(body: Any) -> str:
+def _outcome(body: RulesBody) -> str:
     lines = []
     for outcome, text in _OUTCOMES.items():
         if hosts := [name for name, each in body["hosts"].items() if each == outcome]:

@@ -40,7 +40,7 @@ def _tokens(ctx: typer.Context) -> None:
       watch    read states, events and metrics
       view     read the output of programs
       operate  start and stop programs, and drain hosts
-      admin    fence hosts, reload the rules, and manage the whole cluster
+      admin    fence hosts, change the rules, and manage the whole cluster
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())

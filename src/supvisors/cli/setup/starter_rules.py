@@ -13,7 +13,8 @@ from xml.sax.saxutils import quoteattr
 _HEAD: Final = """\
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  Supvisors rules. Every host needs the same file; 'supvisors cluster join' copies it to a new host.
+  Supvisors rules. Edit them on one host only: 'supvisors rules apply' updates the rules that all
+  hosts use, but not their copies of this file.
 
   Supvisors starts, stops and moves only the applications (Supervisor groups) that are named here.
   All other programs remain under the control of their own supervisord.
@@ -24,7 +25,7 @@ _HEAD: Final = """\
        Otherwise every supervisord starts its own copy, and Supvisors reports a conflict.
     2. Run 'supvisors cluster update'. It stops the programs whose sections you changed.
     3. Add an <application> element below, or remove the comment markers around one.
-    4. Run 'supvisors rules reload', which sends this file to all hosts, and 'supvisors start NAME'.
+    4. Run 'supvisors rules apply' and confirm the changes. Then run 'supvisors start NAME'.
 
   'supvisors check' lists the programs named here that would not fail over, and why.
 -->

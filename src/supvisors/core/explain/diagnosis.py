@@ -374,8 +374,8 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
     if theirs.rules != ours.rules:
         yield (
             f"{name} uses different rules from this host (checksum {theirs.rules or 'none'} "
-            f"there, {ours.rules or 'none'} here). Hint: run 'supvisors rules apply FILE' to "
-            "install the same rules on all hosts"
+            f"there, {ours.rules or 'none'} here). Hint: run 'supvisors rules apply FILE' with "
+            "the newest rules file"
         )
 
 

@@ -430,7 +430,6 @@ class RulesRecord:
         digest: of the rules in `data`.
         file: the name of that file, for messages.
         applied_ns: when the command was given, in POSIX ns, to compare with the times of files.
-        is_reload: the file is a host's `rules_file`, so the files of the other hosts should match.
     """
 
     timestamp: int = 0
@@ -438,7 +437,6 @@ class RulesRecord:
     digest: str = ""
     file: str = ""
     applied_ns: int = 0
-    is_reload: bool = False
 
     @property
     def key(self) -> Key:

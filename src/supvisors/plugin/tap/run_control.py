@@ -58,7 +58,7 @@ _REJECTIONS: Final = {
     ),
     Rejection.OTHER_RULES: (
         "the master and this host have different self_fence rules for {0}. Hint: if this lasts, "
-        "run 'supvisors rules apply FILE'"
+        "run 'supvisors rules apply FILE' with the newest rules file"
     ),
 }
 
