@@ -38,7 +38,7 @@ def test_all_interfaces_have_the_same_parameters(name: str) -> None:
     for row, agent in zip(SPECS[name].parameters, of_agent, strict=True):
         assert agent.annotation == " | ".join(kind.__name__ for kind in row.kinds)
     for command in (row for row in OF_SUPERVISORCTL.values() if row.method == name):
-        assert len(command.params.split()) == len(of_agent)
+        assert SPECS[name].required_count <= len(command.params.split()) <= len(of_agent)
 
 
 def test_read_only_xmlrpc_forwards_only_commands_of_the_role_watch() -> None:

@@ -8,12 +8,13 @@ import signal
 import threading
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from rich.console import Console
 
-from supvisors.cli.remote.invoke import call_with_progress
-from supvisors.cli.remote.server import find_server
+from supvisors.cli.remote.invoke import with_progress
+from supvisors.cli.remote.server import connect
 from supvisors.client.errors import CommandError
 from tests.cli.harness import TIMEOUT_S, start
 from tests.cli.stub import Stub, refused, serving
@@ -37,7 +38,7 @@ class Slow(Stub):
         self.seen = threading.Event()
         self.looks = list(looks)
         self.outcome = outcome
-        super().__init__(start_application=self.started, get_plans=self.plans)
+        super().__init__(start_programs=self.started, get_plans=self.plans)
 
     def started(self, *_params: object) -> Any:
         assert self.seen.wait(TIMEOUT_S)
@@ -57,11 +58,13 @@ class Slow(Stub):
 def shown(stub: Stub, directory: Path, concerns: Any = lambda _plan: True, **console: Any) -> str:
     out = io.StringIO()
     with serving(stub, directory) as conf:
-        where = find_server(conf)
-        params = ["", "web", True]
-        assert call_with_progress(
-            where, "start_application", params, Console(file=out, **console), concerns
-        )
+        agent = connect(conf)
+        with patch(
+            "supvisors.cli.remote.invoke.open_console", lambda: Console(file=out, **console)
+        ):
+            assert with_progress(
+                agent, lambda: agent.start_programs("web"), concerns, as_json=False
+            )
     return out.getvalue()
 
 

@@ -14,6 +14,7 @@ from supvisors.agent.forked import ForkedWorker
 from supvisors.api.control_socket import NOT_SAVED
 from supvisors.api.roles import Role
 from supvisors.api.table import SPECS
+from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.protocol.inputs import Input, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ProcessState
@@ -27,6 +28,7 @@ SAVE_POLL_S: Final = 0.05
 MASTER_WAIT_S: Final = 30.0
 MASTER_SHORT_WAIT_S: Final = 7.0
 MASTER_POLL_S: Final = 0.2
+VERIFY_POLL_S: Final = 0.2
 
 
 class Reply(Protocol):
@@ -108,6 +110,9 @@ class CommandRunner:
             context = replace(context, console=call.console)
         try:
             result = handlers.perform(context, call.method, call.params)
+            if isinstance(result, handlers.Verified):
+                call = replace(call, send=partial(self._verify, result, call.send, received_s))
+                result = result.request()
         except handlers.CommandRejectedError as error:
             call.fail(error)
             return
@@ -198,6 +203,39 @@ class CommandRunner:
             causes = " ".join(line for saver in unsaved for line in saver.warnings())
             text = f"the command was applied, but not saved on {self._context().view.local}"
             reply(fault=NOT_SAVED, text=f"{text}. {causes} The agent keeps retrying.")
+
+    def _verify(
+        self,
+        command: handlers.Verified,
+        reply: Reply,
+        received_s: float,
+        *,
+        result: object = None,
+        fault: str = "",
+        text: str = "",
+    ) -> None:
+        """Receive the response to a command's request, and reply once its check has a result."""
+        loop = asyncio.get_running_loop()
+
+        def check() -> None:
+            try:
+                body = command.check(self._context(), fault != command.unchanged_fault)
+            except handlers.CommandRejectedError as error:
+                reply(fault=error.fault, text=error.text)
+                return
+            if body is not None:
+                body["notes"] += [text] if fault == NOT_SAVED else []
+                reply(result=body)
+            elif time.monotonic() < received_s + LIMIT_S:
+                loop.call_later(VERIFY_POLL_S, check)
+            else:
+                problem = f"the programs are still starting or stopping after {LIMIT_S:g} s"
+                reply(fault="FAILED", text=f"{problem}. Hint: check 'supvisors status'")
+
+        if fault in ("", NOT_SAVED, command.unchanged_fault):
+            check()
+        else:
+            reply(fault=fault, text=text)
 
     async def _compute(self, command: handlers.Computation[object], reply: Reply, by: str) -> None:
         try:

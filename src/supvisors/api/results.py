@@ -428,6 +428,18 @@ class FactsBody(StateBody):
     wanted: str
 
 
+class ControlBody(TypedDict):
+    """The outcome of a start, stop or restart that has succeeded.
+
+    `changed` is false if the programs were in the requested state already. `notes` are further
+    messages for the operator, for example that the command could not be saved yet.
+    """
+
+    changed: bool
+    message: str
+    notes: list[str]
+
+
 class PlannedCommandBody(TypedDict):
     """A start or stop that the master would request. Those with the same `step` run together."""
 

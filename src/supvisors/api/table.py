@@ -30,6 +30,8 @@ class Routing(Enum):
     LOCAL = auto()
     #: On the member if the parameter `address`, or else `name`, selects it; or on a director.
     NAMED_HOST = auto()
+    #: On the member if the parameter `here` is set for processes; otherwise on a director.
+    HERE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +153,18 @@ _WHERE = Parameter(
     "",
 )
 _TARGET = Parameter("address", str, "The name of the host to which the command applies.")
+_ONLY_ON = Parameter("address", str, "Act only on this host; leave it empty for no limit.", "")
+_HERE = Parameter(
+    "here",
+    bool,
+    "Start processes on the called host, even without a master; for an application, use LOCAL.",
+    default=False,
+)
+_ROLLING = Parameter("rolling", int, "Restart this many processes at a time; 0 means all.", 0)
+#: A command and its preview take the same parameters.
+_START = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _HERE)
+_STOP = (_EITHER, _ONLY_ON)
+_RESTART = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _ROLLING)
 _ACTION = Parameter("action", str, "`start`, `stop`, `restart`, `move` or `keep`.")
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
@@ -329,6 +343,16 @@ _ROWS: Final = (
     CommandSpec("change_log_level", _ADMIN, "POST /loglevel",
                 "Set the log level of a host's agent, until that agent restarts.",
                 (_LEVEL, _AGENT), routing=Routing.NAMED_HOST),
+    # --- applications or processes
+    CommandSpec("start_programs", _OPERATE, "POST /programs/{name}/start",
+                "Start an application or processes, unless they are running.",
+                (*_START, _WAIT), results.ControlBody, routing=Routing.HERE),
+    CommandSpec("stop_programs", _OPERATE, "POST /programs/{name}/stop",
+                "Stop an application or processes, unless they are stopped.",
+                (*_STOP, _WAIT), results.ControlBody, is_stop=True),
+    CommandSpec("restart_programs", _OPERATE, "POST /programs/{name}/restart",
+                "Stop an application or processes, then start them.",
+                (*_RESTART, _WAIT), results.ControlBody),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
                 "Return the status of all applications.", (), list[results.ApplicationBody]),
@@ -412,10 +436,10 @@ _ROWS: Final = (
     # --- dry runs
     CommandSpec("plan_start", _WATCH, "GET /plans/start/{name}",
                 "Preview the steps of a start, without changing anything.",
-                (_EITHER, _STRATEGY), results.DryRunBody),
+                _START, results.DryRunBody, routing=Routing.HERE),
     CommandSpec("plan_stop", _WATCH, "GET /plans/stop/{name}",
                 "Preview the steps of a stop, without changing anything.",
-                (_EITHER,), results.DryRunBody),
+                _STOP, results.DryRunBody),
     CommandSpec("plan_start_all", _WATCH, "GET /plans/start-all",
                 "Preview the steps of starting all applications, without changing anything.",
                 (), results.DryRunBody),
@@ -424,10 +448,10 @@ _ROWS: Final = (
                 (), results.DryRunBody),
     CommandSpec("plan_start_any", _WATCH, "GET /plans/start-any",
                 "Preview which matching process would start, without changing anything.",
-                (_PATTERN, _STRATEGY), results.DryRunBody),
+                (_PATTERN, _STRATEGY, _ARGS), results.DryRunBody),
     CommandSpec("plan_restart", _WATCH, "GET /plans/restart/{name}",
                 "Preview the steps of a restart, without changing anything.",
-                (_EITHER, _STRATEGY), results.DryRunBody),
+                _RESTART, results.DryRunBody),
     CommandSpec("plan_rolling_restart", _WATCH, "GET /plans/rolling-restart/{namespec}",
                 "Preview the steps of a rolling restart, without changing anything.",
                 (_PROCESSES, _AT_A_TIME), results.DryRunBody),

@@ -210,7 +210,8 @@ def run() -> None:
     except typer.TyperException as error:
         status = _fail(_usage_error_message(error), error.exit_code)
     except CommandError as error:
-        status = _fail(str(error))
+        is_usage = error.fault == "INCORRECT_PARAMETERS"
+        status = _fail(str(error), typer.BadParameter.exit_code if is_usage else FAILURE)
     except typer.Abort:
         status = _fail("interrupted")
     except Exception as error:  # noqa: BLE001 - show one line instead of a traceback

@@ -197,6 +197,44 @@ class CommandMethods:
         """Set the log level of a host's agent, until that agent restarts."""
         self._call("change_log_level", level, address)
 
+    def start_programs(
+        self,
+        name: str,
+        *,
+        strategy: str = "",
+        address: str = "",
+        args: str = "",
+        here: bool = False,
+        wait: bool = True,
+    ) -> results.ControlBody:
+        """Start an application or processes, unless they are running."""
+        return cast(
+            results.ControlBody,
+            self._call("start_programs", name, strategy, address, args, here, wait),
+        )
+
+    def stop_programs(
+        self, name: str, *, address: str = "", wait: bool = True
+    ) -> results.ControlBody:
+        """Stop an application or processes, unless they are stopped."""
+        return cast(results.ControlBody, self._call("stop_programs", name, address, wait))
+
+    def restart_programs(
+        self,
+        name: str,
+        *,
+        strategy: str = "",
+        address: str = "",
+        args: str = "",
+        rolling: int = 0,
+        wait: bool = True,
+    ) -> results.ControlBody:
+        """Stop an application or processes, then start them."""
+        return cast(
+            results.ControlBody,
+            self._call("restart_programs", name, strategy, address, args, rolling, wait),
+        )
+
     def get_all_applications_info(self) -> list[results.ApplicationBody]:
         """Return the status of all applications."""
         return cast(list[results.ApplicationBody], self._call("get_all_applications_info"))
@@ -337,13 +375,23 @@ class CommandMethods:
         """Prevent processes from being started until they are enabled."""
         self._call("disable", namespec)
 
-    def plan_start(self, name: str, *, strategy: str = "") -> results.DryRunBody:
+    def plan_start(
+        self,
+        name: str,
+        *,
+        strategy: str = "",
+        address: str = "",
+        args: str = "",
+        here: bool = False,
+    ) -> results.DryRunBody:
         """Preview the steps of a start, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_start", name, strategy))
+        return cast(
+            results.DryRunBody, self._call("plan_start", name, strategy, address, args, here)
+        )
 
-    def plan_stop(self, name: str) -> results.DryRunBody:
+    def plan_stop(self, name: str, *, address: str = "") -> results.DryRunBody:
         """Preview the steps of a stop, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_stop", name))
+        return cast(results.DryRunBody, self._call("plan_stop", name, address))
 
     def plan_start_all(self) -> results.DryRunBody:
         """Preview the steps of starting all applications, without changing anything."""
@@ -353,13 +401,19 @@ class CommandMethods:
         """Preview the steps of stopping all applications, without changing anything."""
         return cast(results.DryRunBody, self._call("plan_stop_all"))
 
-    def plan_start_any(self, pattern: str, *, strategy: str = "") -> results.DryRunBody:
+    def plan_start_any(
+        self, pattern: str, *, strategy: str = "", args: str = ""
+    ) -> results.DryRunBody:
         """Preview which matching process would start, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_start_any", pattern, strategy))
+        return cast(results.DryRunBody, self._call("plan_start_any", pattern, strategy, args))
 
-    def plan_restart(self, name: str, *, strategy: str = "") -> results.DryRunBody:
+    def plan_restart(
+        self, name: str, *, strategy: str = "", address: str = "", args: str = "", rolling: int = 0
+    ) -> results.DryRunBody:
         """Preview the steps of a restart, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_restart", name, strategy))
+        return cast(
+            results.DryRunBody, self._call("plan_restart", name, strategy, address, args, rolling)
+        )
 
     def plan_rolling_restart(self, namespec: str, *, at_a_time: int = 1) -> results.DryRunBody:
         """Preview the steps of a rolling restart, without changing anything."""
@@ -456,6 +510,9 @@ class AsyncCommandMethods:
     update_groups = _async(CommandMethods.update_groups)
     get_update = _async(CommandMethods.get_update)
     change_log_level = _async(CommandMethods.change_log_level)
+    start_programs = _async(CommandMethods.start_programs)
+    stop_programs = _async(CommandMethods.stop_programs)
+    restart_programs = _async(CommandMethods.restart_programs)
     get_all_applications_info = _async(CommandMethods.get_all_applications_info)
     get_application_info = _async(CommandMethods.get_application_info)
     get_application_rules = _async(CommandMethods.get_application_rules)

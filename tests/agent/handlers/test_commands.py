@@ -260,23 +260,23 @@ def test_fence_and_absent_commands_produce_one_core_input(
         (
             VIEW,
             "get_process_info",
-            ["web"],
+            ["web_1"],
             "BAD_NAME",
-            "no process is named 'web'; known: cron:cron, web:web_1, web:web_2",
+            "no program or application is named 'web_1'. Did you mean 'web:web_1'?",
         ),
         (
             VIEW,
             "get_process_info",
             ["gone:*"],
             "BAD_NAME",
-            "no process is named 'gone:*'; known: cron:cron, web:web_1, web:web_2",
+            "no program or application is named 'gone'; known: cron, web",
         ),
         (
             EMPTY,
             "get_process_info",
             [""],
             "BAD_NAME",
-            "no process is named ''; known: none",
+            "no program or application is named ''; known: none",
         ),
         (
             VIEW,

@@ -264,6 +264,15 @@ def test_a_disabled_process_is_left_out_of_the_start_of_a_group() -> None:
     assert asked.wanted.names == ("web:web_2",)
 
 
+@pytest.mark.parametrize("action", ["start", "restart"])
+@pytest.mark.parametrize(("context", "name"), [(CONTEXT, "cron"), (UNRANKED, "web")])
+def test_application_without_an_order_stands_for_all_its_processes(
+    action: str, context: CommandContext, name: str
+) -> None:
+    expected = asked_for(context, f"{action}_process", "", f"{name}:*", "", True)
+    assert asked_for(context, f"{action}_application", "", name, True) == expected
+
+
 def test_an_application_that_is_being_started_can_be_stopped() -> None:
     idle = of(CONTEXT, processes=(), plans=(PlanStatus("p1", "start", "web"),))
     assert asked_for(idle, "stop_application", "web", True) == master_request(
@@ -384,10 +393,6 @@ def test_direct_command_needs_neither_master_nor_quorum(context: CommandContext)
     assert asked_for(context, "disable", "web:web_1")
 
 
-UNMANAGED = (
-    "cron is not managed: the rules file does not define its start and stop order. Add it to the "
-    "rules file, or use 'cron:*' to start or stop its processes directly"
-)
 UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()}))
 
 
@@ -399,7 +404,7 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             "start_application",
             ["", "wep", True],
             "BAD_NAME",
-            "no application is named 'wep'; known: cron, web",
+            "no program or application is named 'wep'. Did you mean 'web'?",
         ),
         (
             CONTEXT,
@@ -407,17 +412,6 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             ["cron", True],
             "NOT_RUNNING",
             "cron:cron is not running on any host: there is nothing to stop",
-        ),
-        (CONTEXT, "start_application", ["", "cron", True], "FAILED", UNMANAGED),
-        (CONTEXT, "stop_application", ["cron", True], "FAILED", UNMANAGED),
-        (CONTEXT, "restart_application", ["", "cron", True], "FAILED", UNMANAGED),
-        (
-            UNRANKED,
-            "start_application",
-            ["", "web", True],
-            "FAILED",
-            "no process of web has a start_sequence above 0, so nothing would start. Hint: set "
-            "start_sequence in the rules file, or start 'web:*'",
         ),
         (
             CONTEXT,
@@ -442,7 +436,7 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             "restart_process",
             ["", "web:web_9", "", True],
             "BAD_NAME",
-            "no process is named 'web:web_9'; known: cron:cron, web:web_1, web:web_2",
+            "no process is named 'web:web_9'. Did you mean 'web:web_2'?",
         ),
         (
             CONTEXT,

@@ -33,6 +33,7 @@ class Console:
             directors=cluster.directors,
             run=lambda call: pytest.fail(f"{call} is for a director"),
             runs_here=lambda _name: False,
+            is_application=lambda _name: False,
             local_status=lambda: ((), (), {}),
             stream=str,
             is_removed=lambda: False,

@@ -72,7 +72,7 @@ def test_start_restart_and_stop_work_and_record_the_user(hosts: Cluster, top: Te
     top.wait("^  No problems$")
     top.select("shop:web")
     top.press("s", "y")
-    close_outcome(top, "✓ shop:web was started")
+    close_outcome(top, "✓ shop:web is started")
     (host,) = copies(hosts, "shop:web")
     pid = pid_of(hosts, "shop:web", host)
     top.press("x")
@@ -81,11 +81,11 @@ def test_start_restart_and_stop_work_and_record_the_user(hosts: Cluster, top: Te
     top.wait(r"^Restart shop:web\?")
     assert alive(pid)
     top.press("Tab", "Enter")
-    top.wait("✓ shop:web was restarted", without="stop of|was stopped")
+    top.wait("✓ shop:web is restarted", without="stop of|is stopped")
     close_outcome(top, "✓")
     assert pid_of(hosts, "shop:web", host) not in (0, pid)
     top.press("xy")
-    close_outcome(top, "✓ shop:web was stopped")
+    close_outcome(top, "✓ shop:web is stopped")
     assert copies(hosts, "shop:web") == []
     history = hosts.by_name["beta"].rpc().supvisors.get_history
     for action in ("start", "restart", "stop"):
@@ -108,10 +108,10 @@ def test_starting_an_application_shows_its_plan(hosts: Cluster, top: Terminal) -
     for live_host in hosts.by_name.values():
         (live_host.directory / "go").touch()
     top.wait("No starts or stops in progress$")
-    close_outcome(top, "✓ batch was started")
+    close_outcome(top, "✓ batch is started")
     assert copies(hosts, "batch:second")
     top.press("ga", "xy")
-    close_outcome(top, "✓ batch was stopped")
+    close_outcome(top, "✓ batch is stopped")
     assert not copies(hosts, "batch:second")
 
 
@@ -123,7 +123,7 @@ def test_a_conflict_is_shown_until_it_is_resolved(hosts: Cluster, top: Terminal)
     top.press("gc")
     top.wait(r"\[Conflicts 1\]", "^  shop:twin +● RUNNING +beta, gamma")
     top.press("j", "xy")
-    close_outcome(top, "✓ shop:twin was stopped")
+    close_outcome(top, "✓ shop:twin is stopped")
     wait_copies(hosts, "shop:twin", [])
     top.wait(HEADER, r"\[Conflicts\]")
 
@@ -187,10 +187,10 @@ def test_usage_is_shown_and_sorted_and_follows_a_moved_process(
     top.wait("by Memory ↑", unknown_last)
     top.select("shop:twin")
     top.press("my")
-    close_outcome(top, "✓ shop:twin was moved to alpha")
+    close_outcome(top, "✓ shop:twin is running on alpha")
     top.wait(r"shop:twin +● RUNNING +alpha +\d+ s +\d+\.\d +[\d.]+ [kM]B")
     top.press("xy")
-    close_outcome(top, "✓ shop:twin was stopped")
+    close_outcome(top, "✓ shop:twin is stopped")
     top.wait(r"shop:twin +■ STOPPED +— +\d+ s +— +—")
     top.press("ooooo")
     top.find("a")

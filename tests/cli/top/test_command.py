@@ -123,7 +123,7 @@ def test_top_recovers_after_the_agent_is_frozen_killed_or_restarted(host: LiveHo
         supervisor.startProcess("supvisors", False)
         top.wait("★ alpha.* live", r"▸ radio:radio +● RUNNING +alpha +\d")
         top.press("xy")
-        top.wait("✓ radio:radio was stopped")
+        top.wait("✓ radio:radio is stopped")
         top.press("gt")
         top.wait(f"{USER} +requested stop_process radio:radio")
     assert host.info("radio")["statename"] == "STOPPED"

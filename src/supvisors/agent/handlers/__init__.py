@@ -24,6 +24,7 @@ from supvisors.agent.handlers.context import (
     ForHttpServer,
     Immediate,
     Strategies,
+    Verified,
 )
 from supvisors.api.table import API_VERSION, SPECS, XMLRPC_TYPES
 from supvisors.base.removed import removal_message
@@ -38,6 +39,7 @@ __all__ = [
     "ForHttpServer",
     "Immediate",
     "Strategies",
+    "Verified",
     "perform",
 ]
 
@@ -46,8 +48,8 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
     """Check the parameters of command `name`, and call its handler.
 
     Returns:
-        A JSON-serializable result, or an `Immediate`, `Deferred`, `Computation` or `ForHttpServer`
-        that describes how to obtain it.
+        A JSON-serializable result, or an `Immediate`, `Deferred`, `Verified`, `Computation` or
+        `ForHttpServer` that describes how to obtain it.
 
     Raises:
         CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, Protocol, TypeVar, overload
 
+from supvisors.api.results import ControlBody
 from supvisors.core import ClusterView
 from supvisors.core.explain.dry_run import SnapshotSource
 from supvisors.core.operators.backups import RestorePlan
@@ -188,6 +189,22 @@ class Deferred(Generic[_Result_co]):
     ) -> None:
         self.make_input = make_input
         self.make_result = make_result
+
+
+@dataclass(frozen=True, slots=True)
+class Verified:
+    """Returned by a command handler to run a request, and then check the state of its processes.
+
+    Attributes:
+        request: validates and returns the request. It may raise `CommandRejectedError`.
+        unchanged_fault: the fault with which the request reports that there is nothing to do.
+        check: receives the current context, and whether there was something to do. It returns the
+            result, or None to be called again in a moment, or raises `CommandRejectedError`.
+    """
+
+    request: Callable[[], Deferred[bool]]
+    unchanged_fault: str | None
+    check: Callable[[CommandContext, bool], ControlBody | None]
 
 
 @dataclass(frozen=True, slots=True)

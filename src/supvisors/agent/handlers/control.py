@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.agent.handlers.outcome import UP_STATES
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
@@ -22,6 +23,7 @@ from supvisors.domain.model import (
     AddressState,
     ConciliationStrategy,
     ExtraArgs,
+    ProcessRule,
     ProcessStatus,
     StartingStrategy,
 )
@@ -41,7 +43,7 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
     """Start processes on this host, with extra arguments."""
     view = context.view
     targets = _startable(context, named)
-    here = [each.info.namespec for each in view.infos if each.address == view.local]
+    here = {e.info.namespec: e.info.state for e in view.infos if e.address == view.local}
     missing = [name for name in targets if name not in here]
     if missing:
         raise CommandRejectedError(
@@ -50,6 +52,9 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
             f"has the program, with 'supvisors start {missing[0]} --address HOST'",
         )
     _check_args(context, targets, extra_args, is_here=True)
+    targets = tuple(name for name in targets if here[name] not in UP_STATES)
+    if not targets:
+        raise CommandRejectedError("ALREADY_STARTED", f"{named} is already running on {view.local}")
     return Deferred(lambda request: DirectCommand(request, targets, extra_args, wait))
 
 
@@ -114,7 +119,7 @@ def _start(
 
 def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bool]:
     """Stop processes on every host where they run."""
-    targets = _names(lookup.processes(context.view, named))
+    targets = _names(_unordered(context, named))
     _check_not_internal(targets)
     if not any(_is_present(context, name) or _may_start(context, name) for name in targets):
         text = f"{', '.join(targets)} is not running on any host: there is nothing to stop"
@@ -160,10 +165,14 @@ def restart_on_host(
     """Restart a process on the host `address`; for a group, its processes that run there."""
     targets = _startable(context, named)
     _check_on_host(context, targets, address)
-    if lookup.is_group(named):
+    if len(targets) > 1:
         there = _names([s for s in lookup.processes(context.view, named) if address in s.addresses])
-        targets = tuple(name for name in targets if name in there) or _only_one(
-            named, targets, address
+        targets = tuple(name for name in targets if name in there)
+    if not targets:
+        raise CommandRejectedError(
+            "NOT_RUNNING",
+            f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
+            f"{named} --address {address}'",
         )
     return _start("restart_process", context, "", targets, extra_args, wait, address)
 
@@ -173,7 +182,7 @@ def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) 
 
     A process that runs on several hosts need not be running there; it is then kept stopped.
     """
-    statuses = lookup.processes(context.view, named)
+    statuses = _unordered(context, named)
     lookup.check_address(context.addresses, address)
     _check_no_agent(_names(statuses))
     (state,) = (each.state for each in context.addresses if each.address_name == address)
@@ -226,20 +235,6 @@ def _check_on_host(context: CommandContext, targets: Sequence[str], address: str
     _check_start(context)
 
 
-def _only_one(named: str, targets: tuple[str, ...], address: str) -> tuple[str, ...]:
-    """Return `targets` if it has exactly one process; otherwise reject with `NOT_RUNNING`.
-
-    This handles the restart of a group that has no enabled process running on `address`.
-    """
-    if len(targets) == 1:
-        return targets
-    raise CommandRejectedError(
-        "NOT_RUNNING",
-        f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
-        f"{named} --address {address}'",
-    )
-
-
 def _is_configured(context: CommandContext, name: str, address: str) -> bool:
     return any(each.address == address for each in context.infos(name))
 
@@ -260,8 +255,9 @@ def _awaits_host(context: CommandContext, status: ProcessStatus) -> bool:
 def start_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred[bool]:
-    """Start an application's processes in the start sequence that its rules define."""
-    _check_sequence(context, name)
+    """Start an application's processes in their start sequence, or all at once without one."""
+    if not start_order(context, name):
+        return start_process(context, strategy, f"{name}:*", "", wait)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
     return _request("start_application", wait, names=(name,), strategy=chosen)
@@ -271,7 +267,15 @@ def restart_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred[bool]:
     """Stop an application's processes in their stop sequence, then start them in sequence."""
-    _check_sequence(context, name)
+    if not is_ordered(context, name):
+        return restart_process(context, strategy, f"{name}:*", "", wait)
+    if not start_order(context, name):
+        raise CommandRejectedError(
+            "FAILED",
+            f"the rules give {name} a stop order but no start order, so it cannot be restarted. "
+            f"Hint: run 'supvisors stop {name}' and 'supvisors start {name}', or restart "
+            f"'{name}:*' to ignore the order",
+        )
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
     return _request("restart_application", wait, names=(name,), strategy=chosen)
@@ -279,9 +283,11 @@ def restart_application(
 
 def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
     """Stop an application's processes on all hosts, in the stop sequence that its rules define."""
-    _check_managed(context, name)
-    is_planned = any(plan.application == name for plan in context.view.plans)
+    if not context.rules.is_managed(name):
+        return stop_process(context, f"{name}:*", wait)
+    lookup.application(context.view, name)
     targets = _names(_processes_of(context, name))
+    is_planned = any(plan.application == name for plan in context.view.plans)
     is_held = all(
         lookup.desired_state(context.view, "process", each) == "stopped" for each in targets
     )
@@ -389,7 +395,7 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     Raises:
         CommandRejectedError: no process matches, or all matching ones are disabled.
     """
-    targets = _names(lookup.processes(context.view, named))
+    targets = _names(_unordered(context, named))
     enabled = tuple(
         n for n in targets if lookup.desired_state(context.view, "process", n) != "disabled"
     )
@@ -468,25 +474,33 @@ def _processes_of(context: CommandContext, application: str) -> list[ProcessStat
     return [each for each in context.view.processes if each.application_name == application]
 
 
-def _check_managed(context: CommandContext, application: str) -> None:
-    """Reject an application that is unknown or has no rules."""
-    lookup.application(context.view, application)
-    if not context.rules.is_managed(application):
+def _unordered(context: CommandContext, named: str) -> list[ProcessStatus]:
+    """Return the matching processes. To ignore an application's order, `named` needs its `:*`."""
+    found = lookup.processes(context.view, named)
+    if ":" not in named and len(found) > 1 and is_ordered(context, named):
         raise CommandRejectedError(
-            "FAILED",
-            f"{application} is not managed: the rules file does not define its start and stop "
-            f"order. Add it to the rules file, or use '{application}:*' to start or stop its "
-            "processes directly",
+            "BAD_NAME",
+            f"{named} is an application with a start or stop order, which this command would "
+            f"ignore. Hint: name one process, or use '{named}:*' for all of them at once",
         )
+    return found
 
 
-def _check_sequence(context: CommandContext, application: str) -> None:
-    """Reject an application that is not managed, or has no process in its start sequence."""
-    _check_managed(context, application)
-    names = [status.process_name for status in _processes_of(context, application)]
-    if all(context.rules.process(application, name).start_sequence <= 0 for name in names):
-        raise CommandRejectedError(
-            "FAILED",
-            f"no process of {application} has a start_sequence above 0, so nothing would start. "
-            f"Hint: set start_sequence in the rules file, or start '{application}:*'",
-        )
+def _rules_of(context: CommandContext, application: str) -> dict[str, ProcessRule]:
+    return {
+        lookup.name_of(status): context.rules.process(application, status.process_name)
+        for status in _processes_of(context, application)
+    }
+
+
+def start_order(context: CommandContext, application: str) -> dict[str, ProcessRule]:
+    """Return the rules of an application's processes that have a start sequence, by namespec."""
+    rules = _rules_of(context, application)
+    return {name: rule for name, rule in rules.items() if rule.start_sequence > 0}
+
+
+def is_ordered(context: CommandContext, application: str) -> bool:
+    """Return whether the rules give an application's processes a start or stop order."""
+    rules = _rules_of(context, application).values()
+    has_stop_order = len({rule.stop_rank for rule in rules}) > 1
+    return has_stop_order or any(rule.start_sequence > 0 for rule in rules)

@@ -1,17 +1,20 @@
 """Resolves the names in a command's parameters, and checks for a master and a quorum.
 
-The error for an unknown name lists the valid names.
+The error for an unknown name suggests a similar one, or else lists the valid names.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from bisect import bisect
+from collections.abc import Iterable, Mapping, Sequence
+from difflib import get_close_matches
 from enum import StrEnum
 from typing import Final, TypeVar
 
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
+from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState
 from supvisors.domain.model import (
     AddressStatus,
@@ -23,17 +26,37 @@ from supvisors.domain.model import (
 
 #: The maximum number of names that an error message lists.
 KNOWN_MAX: Final = 8
+#: A name is compared only with this many of its neighbours on each side in alphabetical order,
+#: and only up to this length, so that a typing error cannot stall the agent of a large cluster.
+COMPARED_MAX: Final = 100
 
 _Strategy = TypeVar("_Strategy", bound=StrEnum)
 
 
-def unknown(what: str, name: str, known: Iterable[str]) -> CommandRejectedError:
-    """Return the error for an unknown name; `what` is its kind, such as 'host'."""
+def unknown(
+    what: str, name: str, known: Iterable[str], short_names: Mapping[str, str] | None = None
+) -> CommandRejectedError:
+    """Return the error for an unknown name.
+
+    Args:
+        what: its kind, such as 'host'.
+        short_names: further names to compare, each with the full name to suggest for it.
+    """
     names = sorted(known)
-    shown = ", ".join(names[:KNOWN_MAX]) + (" …" if len(names) > KNOWN_MAX else "")
-    return CommandRejectedError(
-        "BAD_NAME", f"no {what} is named '{name}'; known: {shown or 'none'}"
-    )
+    choices = {**(short_names or {}), **{each: each for each in names}}
+    ordered = sorted(choices)
+    index = bisect(ordered, name)
+    neighbours = ordered[max(0, index - COMPARED_MAX) : index + COMPARED_MAX]
+    if closest := get_close_matches(name[:COMPARED_MAX], neighbours, n=1):
+        hint = f". Did you mean '{choices[closest[0]]}'?"
+    else:
+        hint = f"; known: {listed(names) or 'none'}"
+    return CommandRejectedError("BAD_NAME", f"no {what} is named '{name}'{hint}")
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return the first few names, for a message."""
+    return ", ".join(names[:KNOWN_MAX]) + (" …" if len(names) > KNOWN_MAX else "")
 
 
 def name_of(status: ProcessStatus) -> str:
@@ -62,20 +85,40 @@ def application(view: ClusterView, name: str) -> ApplicationStatus:
 def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     """Return the processes that match a namespec.
 
-    As in Supervisor, `name` means `name:name`, and `group:` or `group:*` means a whole group.
+    As in Supervisor, `group:` or `group:*` means a whole group, and `name` means `name:name`. If
+    there is no such process, `name` means the group.
 
     Raises:
         CommandRejectedError: no process matches.
     """
     group, name = _parts(named)
-    found = [
-        status
-        for status in view.processes
-        if status.application_name == group and name in ("*", status.process_name)
-    ]
-    if not found:
+    members = [status for status in view.processes if status.application_name == group]
+    if found := [status for status in members if name in ("*", status.process_name)]:
+        return found
+    if members and ":" not in named:
+        return members
+    if ":" in named and name != "*":
         raise unknown("process", named, map(name_of, view.processes))
-    return found
+    groups = {status.application_name for status in view.processes}
+    # A process in a group is often typed without the group.
+    short_names = {status.process_name: name_of(status) for status in reversed(view.processes)}
+    raise unknown("program or application", group, groups, short_names)
+
+
+def as_namespec(name: str) -> str:
+    """Return `group:*` for the name of an application, and a namespec unchanged."""
+    return name if ":" in name else f"{name}:*"
+
+
+def namespecs(view: ClusterView, name: str) -> list[str]:
+    """Return the processes of an application or a namespec, or raise `CommandRejectedError`."""
+    return [name_of(status) for status in processes(view, as_namespec(name))]
+
+
+def is_application(view: ClusterView, rules: RuleBook, name: str) -> bool:
+    """Return whether a name is an application in the rules, and not just one `[program:name]`."""
+    names = [status.process_name for status in view.processes if status.application_name == name]
+    return ":" not in name and rules.is_managed(name) and names != [name]
 
 
 def one_process(context: CommandContext, named: str) -> ProcessStatus:
@@ -89,7 +132,7 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
         return known.status
     view = context.view
     found = processes(view, named)
-    if is_group(named):
+    if is_group(named) or len(found) > 1:
         names = ", ".join(map(name_of, found[:KNOWN_MAX]))
         raise CommandRejectedError(
             "BAD_NAME",

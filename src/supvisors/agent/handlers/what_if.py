@@ -10,31 +10,37 @@ from dataclasses import replace
 from functools import partial
 
 from supvisors.agent.dump import Dump, write_dump
-from supvisors.agent.handlers import administration, control, lookup
+from supvisors.agent.handlers import administration, control, lookup, programs
 from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
     Computation,
     Deferred,
+    Verified,
 )
 from supvisors.api.results import DryRunBody
-from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
+from supvisors.core.explain.dry_run import DryRunOutcome, PlannedCommand, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
-from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.domain.model import AddressState
 
 
-def plan_start(context: CommandContext, name: str, strategy: str | int) -> Computation[DryRunBody]:
-    """Predict the effect of starting an application or processes."""
-    if ":" in name:
-        return _dry_run(context, partial(control.start_process, context, strategy, name, ""))
-    return _dry_run(context, partial(control.start_application, context, strategy, name))
+def plan_start(
+    context: CommandContext,
+    name: str,
+    strategy: str | int,
+    address: str,
+    extra_args: str,
+    here: bool,
+) -> Computation[DryRunBody]:
+    """Predict the effect of `start_programs`."""
+    command = programs.start_programs(context, name, strategy, address, extra_args, here, False)
+    return _preview(context, command)
 
 
-def plan_stop(context: CommandContext, name: str) -> Computation[DryRunBody]:
-    """Predict the effect of stopping an application or processes."""
-    command = control.stop_process if ":" in name else control.stop_application
-    return _dry_run(context, partial(command, context, name))
+def plan_stop(context: CommandContext, name: str, address: str) -> Computation[DryRunBody]:
+    """Predict the effect of `stop_programs`."""
+    return _preview(context, programs.stop_programs(context, name, address, False))
 
 
 def plan_start_all(context: CommandContext) -> Computation[DryRunBody]:
@@ -48,19 +54,27 @@ def plan_stop_all(context: CommandContext) -> Computation[DryRunBody]:
 
 
 def plan_start_any(
-    context: CommandContext, pattern: str, strategy: str | int
+    context: CommandContext, pattern: str, strategy: str | int, extra_args: str
 ) -> Computation[DryRunBody]:
     """Predict which of the matching processes would start, and where."""
-    return _dry_run(context, partial(control.start_any_process, context, strategy, pattern, ""))
+    return _dry_run(
+        context, partial(control.start_any_process, context, strategy, pattern, extra_args)
+    )
 
 
 def plan_restart(
-    context: CommandContext, name: str, strategy: str | int
+    context: CommandContext,
+    name: str,
+    strategy: str | int,
+    address: str,
+    extra_args: str,
+    rolling: int,
 ) -> Computation[DryRunBody]:
-    """Predict the effect of restarting an application or processes."""
-    if ":" in name:
-        return _dry_run(context, partial(control.restart_process, context, strategy, name, ""))
-    return _dry_run(context, partial(control.restart_application, context, strategy, name))
+    """Predict the effect of `restart_programs`."""
+    command = programs.restart_programs(
+        context, name, strategy, address, extra_args, rolling, False
+    )
+    return _preview(context, command)
 
 
 def plan_rolling_restart(
@@ -126,6 +140,19 @@ def get_dump(context: CommandContext) -> Computation[str]:
     return Computation(work)
 
 
+def _preview(context: CommandContext, command: Verified) -> Computation[DryRunBody]:
+    def work() -> DryRunBody:
+        try:
+            return _simulate(context, command.request())
+        except CommandRejectedError as error:
+            if error.fault != command.unchanged_fault:
+                raise
+            result = command.check(context, False)
+            return _body(context, DryRunOutcome(), result["message"] if result else error.text)
+
+    return Computation(work)
+
+
 def _dry_run(
     context: CommandContext, command: Callable[..., Deferred[object]]
 ) -> Computation[DryRunBody]:
@@ -134,7 +161,10 @@ def _dry_run(
 
 def _simulate(context: CommandContext, command: Deferred[object]) -> DryRunBody:
     request = command.make_input(0)
-    assert isinstance(request, MasterRequest), "only requests to the master have dry runs"
+    if isinstance(request, DirectCommand):
+        starts = (PlannedCommand(1, "start", n, context.view.local) for n in request.namespecs)
+        return _body(context, DryRunOutcome(tuple(starts)))
+    assert isinstance(request, MasterRequest), "a query has no dry run"
     wanted = replace(request.wanted, console=context.console)
     try:
         return _body(context, try_request(context.view, context.snapshot, wanted))

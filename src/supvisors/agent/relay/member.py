@@ -51,6 +51,7 @@ class MemberCommands:
         directors: returns the directors whose heartbeats are current.
         run: runs a command with the local core.
         runs_here: returns whether the process with a given namespec is running on this host.
+        is_application: see `lookup.is_application`.
         local_status: returns the warnings, the notes and the cluster information of this host.
         stream: returns the identity of this agent's event stream.
         is_removed: returns whether this host was removed from the cluster.
@@ -65,6 +66,7 @@ class MemberCommands:
         directors: Callable[[], Sequence[ReachableDirector]],
         run: Callable[[Invocation], None],
         runs_here: Callable[[str], bool],
+        is_application: Callable[[str], bool],
         local_status: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]],
         stream: Callable[[], str],
         is_removed: Callable[[], bool],
@@ -75,6 +77,7 @@ class MemberCommands:
         self._directors = directors
         self._run_locally = run
         self._runs_here = runs_here
+        self._is_application = is_application
         self._local_status = local_status
         self._stream = stream
         self._is_removed = is_removed
@@ -140,9 +143,11 @@ class MemberCommands:
         return msgspec.structs.replace(summary, address=address, stream=stream, **fields)
 
     def _is_local(self, spec: CommandSpec, call: Invocation) -> bool:
+        values = spec.by_name(call.params)
+        if spec.routing is Routing.HERE and values.get("here"):
+            return not self._is_application(str(values["name"]))
         if spec.routing is not Routing.NAMED_HOST:
             return spec.routing is Routing.LOCAL
-        values = spec.by_name(call.params)
         address = values.get("address", values.get("name"))
         if address == "" and "namespec" in values:
             return self._runs_here(str(values["namespec"]))

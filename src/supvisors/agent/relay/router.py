@@ -13,6 +13,7 @@ from typing import Final
 from supvisors.agent.alarms import Alarms
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
+from supvisors.agent.handlers.lookup import is_application
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.relay.checkpoints import Checkpoints
 from supvisors.agent.relay.follower import FeedFollower
@@ -159,6 +160,7 @@ class RelayRouter(Router):
             directors=core.directors,
             run=self._run_locally,
             runs_here=runs_here,
+            is_application=lambda name: is_application(core.view(), core.rules, name),
             local_status=local_status,
             stream=lambda: self._events.stream,
             is_removed=lambda: core.is_removed,

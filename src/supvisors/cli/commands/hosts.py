@@ -11,7 +11,7 @@ import typer
 
 from supvisors.cli.commands import backup, directors, fleet, roster
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import print_result, requested, send_command
+from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
@@ -54,16 +54,9 @@ def drain(
     restart.
     """
     agent = server.connect(conf)
-    result = send_command(
-        agent.server,
-        "drain",
-        [address],
-        plan_filter=lambda _: True,
-        wait=not no_wait,
-        as_json=as_json,
-    )
+    with_progress(agent, lambda: agent.drain(address, wait=not no_wait), as_json=as_json)
     done = f"{address} is drained, until 'supvisors undrain {address}'"
-    print_result("drain", result, requested(f"drain of {address}") if no_wait else done, as_json)
+    print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)
 
 
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:

@@ -32,10 +32,10 @@ from supvisors.cli.remote.names import (
     as_namespec,
     complete_address,
     complete_name,
+    expand,
     namespec_of,
 )
 from supvisors.cli.remote.several import for_each
-from supvisors.cli.remote.targets import expand
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
 
@@ -120,7 +120,7 @@ def tail(
     namespecs: list[str] = []
 
     def add(name: str) -> None:
-        namespecs.extend(expand(agent.server, name))
+        namespecs.extend(expand(agent, name))
 
     if not follows:
         status = for_each(names, add)

@@ -11,118 +11,87 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from concurrent import futures
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Final, TypeVar
 
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.api.results import PlanBody
+from supvisors.base.plain_text import printable
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.remote import server
-from supvisors.cli.show.tables import Body, open_console
+from supvisors.cli.show.tables import open_console
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
+from supvisors.client.supervisord import AgentClient
 
-#: The subcommands that show the progress of an operation. Only the master runs plans. Stopping a
-#: process, or starting one on the local host, needs no plan and is visible only in the status.
-PLANS: Final = "status --plans"
-STATUS: Final = "status"
 #: How often the plans are polled.
 POLL_PERIOD_S: Final = 0.3
 #: The timeout of one poll. It is short, so that a poll does not delay the command's exit.
 POLL_TIMEOUT_S: Final = 2.0
 
 #: Returns whether a plan belongs to the command that is being waited for.
-PlanFilter = Callable[[Body], bool]
+PlanFilter = Callable[[PlanBody], bool]
 
 
-def send_command(
-    supervisord: Server,
-    method: str,
-    params: Sequence[object],
-    *,
-    plan_filter: PlanFilter,
-    wait: bool,
-    as_json: bool,
-) -> object:
-    """Call a method whose last parameter is `wait`, show its progress, and return its result.
-
-    Args:
-        params: the parameters before `wait`.
-        plan_filter: selects the plans whose progress is shown.
-
-    Raises:
-        CommandError: the call failed, or the user pressed Ctrl-C.
-    """
-    if not wait:
-        return server.call_rpc(supervisord, method, *params, False)
-    console = None if as_json else open_console()
-    return call_with_progress(supervisord, method, [*params, True], console, plan_filter)
+_T = TypeVar("_T")
 
 
-def requested(what: str, shown_by: str = PLANS) -> str:
-    """Return the message that an operation was requested but not awaited (`--no-wait`).
-
-    Args:
-        what: the operation, such as `start of web`.
-        shown_by: the subcommand with which the user can follow its progress.
-    """
-    return f"the {what} was requested; 'supvisors {shown_by}' shows the progress"
+def requested(what: str) -> str:
+    """Return the message that an operation, such as `start of web`, was not awaited."""
+    return f"the {what} was requested; 'supvisors status' shows the progress"
 
 
 def print_result(method: str, result: object, text: str, as_json: bool) -> None:
     """Print the result of a successful command, either as `text` or as JSON."""
     with suppress_broken_pipe():
-        print(json.dumps({"command": method, "result": result}) if as_json else text)
+        print(json.dumps({"command": method, "result": result}) if as_json else printable(text))
 
 
-def call_with_progress(
-    supervisord: Server,
-    method: str,
-    params: Sequence[object],
-    console: Console | None,
-    plan_filter: PlanFilter,
-) -> Any:
-    """Call a method that blocks until the operation is complete, and return its result.
+def with_progress(
+    agent: AgentClient, call: Callable[[], _T], plan_filter: PlanFilter = bool, *, as_json: bool
+) -> _T:
+    """Make a call that blocks until its operation is complete, and return its result.
 
     Args:
-        console: where to show the progress, or None to show nothing.
+        as_json: show no progress, because the output is for a program.
         plan_filter: selects the plans whose progress is shown.
 
     Raises:
         CommandError: the call failed, or the user pressed Ctrl-C.
     """
-    response: futures.Future[Any] = futures.Future()
-    # A daemon thread, so that the program can exit on Ctrl-C before the response arrives.
-    threading.Thread(
-        target=_call_into, args=(response, supervisord, method, params), name=method, daemon=True
-    ).start()
+    console = None if as_json else open_console()
+    response = in_thread(call)
     try:
         with _progress_display(console) as show:
             while not futures.wait([response], POLL_PERIOD_S).done:
                 if console is not None:
-                    show(_poll_progress(supervisord, plan_filter))
+                    show(_poll_progress(agent, plan_filter))
     except KeyboardInterrupt:
         hint = "'supvisors status --plans' shows the progress"
         raise CommandError("stopped waiting, but the operation continues", hint) from None
     return response.result()
 
 
-def _call_into(
-    response: futures.Future[Any], supervisord: Server, method: str, params: Sequence[object]
-) -> None:
-    try:
-        response.set_result(server.call_rpc(supervisord, method, *params, timeout_s=WAIT_TIMEOUT_S))
-    except Exception as error:  # noqa: BLE001 - raised again by `Future.result`
-        response.set_exception(error)
+def in_thread(call: Callable[[], _T]) -> futures.Future[_T]:
+    """Make a call in a daemon thread, so that the program can exit before it has returned."""
+    response: futures.Future[_T] = futures.Future()
+
+    def run() -> None:
+        try:
+            response.set_result(call())
+        except Exception as error:  # noqa: BLE001 - raised again by `Future.result`
+            response.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return response
 
 
-def _poll_progress(supervisord: Server, plan_filter: PlanFilter) -> list[str]:
+def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
     try:
-        plans = server.call_rpc(supervisord, "get_plans", timeout_s=POLL_TIMEOUT_S)
+        plans = agent.with_timeout(POLL_TIMEOUT_S).get_plans()
     except CommandError:
         return []  # a lasting problem also fails the main call
     return [plan_line(plan) for plan in plans if plan_filter(plan)]

@@ -9,11 +9,14 @@ import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
-from typing import Annotated, Any, Final
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from supvisors.client.errors import CommandError
+
+if TYPE_CHECKING:
+    from supvisors.client.methods import CommandMethods
 
 #: The most names that an error message lists.
 KNOWN_MAX: Final = 8
@@ -37,6 +40,13 @@ def as_namespec(name: str) -> str:
 def namespec_of(body: Mapping[str, Any]) -> str:
     """Return `group:name` of a process status, without the slow import of `domain.model`."""
     return f"{body['application_name']}:{body['process_name']}"
+
+
+def expand(agent: CommandMethods, name: str) -> list[str]:
+    """Return the namespec of each process that a name refers to, or raise `CommandError`."""
+    if not as_namespec(name).endswith(":*"):
+        return [name]
+    return [namespec_of(body) for body in agent.get_process_info(as_namespec(name))]
 
 
 def matches_name(name: str, namespec: str) -> bool:
@@ -189,6 +199,14 @@ def _status(ctx: typer.Context) -> Mapping[str, Any]:
 
 # --- arguments and options shared by several commands --------------------------------------
 
+
+def _not_empty(host: str | None) -> str | None:
+    """Reject an empty host, such as an unset shell variable, which the API takes for all hosts."""
+    if host == "":
+        raise typer.BadParameter("the name of the host is empty")
+    return host
+
+
 NAME_HELP: Final = "A program, an application, a process ('group:name') or a group ('group:*')."
 NameArgument = Annotated[
     str,
@@ -221,6 +239,7 @@ AddressOption = Annotated[
         metavar="HOST",
         show_default=False,
         help="Act only on the copy on this host.",
+        callback=_not_empty,
         autocompletion=complete_address,
     ),
 ]

@@ -17,7 +17,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import as_namespec
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import WAIT_TIMEOUT_S
+from supvisors.client.supervisord import WAIT_TIMEOUT_S, AgentClient
 
 AGENT: Final = "supvisors:supvisors"
 RpcAction = Literal["start", "stop", "restart"]
@@ -35,13 +35,13 @@ def is_own_agent(name: str) -> bool:
     return as_namespec(name) in (AGENT, "supvisors:*")
 
 
-def control_agent(action: RpcAction, conf: str | None, *, wait: bool, as_json: bool) -> None:
+def control_agent(action: RpcAction, agent: AgentClient, *, wait: bool, as_json: bool) -> None:
     """Start, stop or restart the agent of this host, and print the result.
 
     Raises:
         CommandError: supervisord rejected the request, or the agent failed to start.
     """
-    call_rpc = partial(server.call_rpc, server.find_server(conf), timeout_s=WAIT_TIMEOUT_S)
+    call_rpc = partial(server.call_rpc, agent.server, timeout_s=WAIT_TIMEOUT_S)
     while (
         state := call_rpc("supervisor.getProcessInfo", AGENT)["state"]
     ) == ProcessStates.STOPPING:
@@ -54,7 +54,7 @@ def control_agent(action: RpcAction, conf: str | None, *, wait: bool, as_json: b
     if action != "stop" and not is_already_started:
         call_rpc("supervisor.startProcess", AGENT, False)
     if action != "stop" and wait:
-        _wait_until_ready(call_rpc)
+        _wait_until_ready(agent, call_rpc)
     text = f"the agent of this host is {_PARTICIPLES[action]}"
     if is_already_started or (action == "stop" and not was_running):
         text = f"the agent of this host is already {'running' if was_running else 'stopped'}"
@@ -65,7 +65,7 @@ def control_agent(action: RpcAction, conf: str | None, *, wait: bool, as_json: b
     print_result(f"{action}_process", True, text, as_json)
 
 
-def _wait_until_ready(call_rpc: RpcCall) -> None:
+def _wait_until_ready(agent: AgentClient, call_rpc: RpcCall) -> None:
     """Wait until the agent responds.
 
     Raises:
@@ -75,7 +75,7 @@ def _wait_until_ready(call_rpc: RpcCall) -> None:
     deadline_s = time.monotonic() + START_TIMEOUT_S
     while True:
         try:
-            call_rpc("get_api_version")
+            agent.get_api_version()
         except CommandError as error:
             state = call_rpc("supervisor.getProcessInfo", AGENT)["state"]
             if (

@@ -8,18 +8,19 @@ from __future__ import annotations
 
 import math
 import queue
-import threading
 from concurrent.futures import Future
+from functools import partial
 from typing import Any, Final
 
 from supvisors.api.results import HistoryEntryBody, SummaryBody
-from supvisors.cli.remote.names import is_process
+from supvisors.cli.remote.invoke import in_thread
 from supvisors.cli.remote.server import call_rpc
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, PortReader, now_s
 from supvisors.cli.top.usage import UsageReader
+from supvisors.client import supervisord
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import WAIT_TIMEOUT_S, Server
+from supvisors.client.supervisord import Server
 
 #: The pause between two polls is the duration of a poll divided by `TIME_SHARE`, within these
 #: bounds. This limits the share of the agent's time that `top` uses.
@@ -33,13 +34,6 @@ OVERLAP_S: Final = 30
 _WRONG_AGENT: Final = (
     "-c and --port refer to different agents. Hint: use the values of the same host"
 )
-_HOST_METHODS: Final = {
-    "start": "start_on_host",
-    "stop": "stop_on_host",
-    "restart": "restart_on_host",
-    "move": "move_process",
-    "keep": "keep_copy",
-}
 _NO_RESPONSE_YET: Final = "the agent has not responded yet"
 _EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
@@ -108,18 +102,13 @@ class AgentClient:
     def send_command(self, action: str, name: str, host: str = "") -> Future[str]:
         """Send a command in a thread, restricted to `host` if one is given.
 
-        The future's result is the error message or the warnings, or '' if there are none.
+        The future resolves to the message of a success, or raises `CommandError`.
         """
         outcome: Future[str] = Future()
         if unavailable_reason := self.unavailable_reason:
-            outcome.set_result(f"not sent: {unavailable_reason}")
+            outcome.set_exception(CommandError(f"not sent: {unavailable_reason}"))
             return outcome
-        stream = self._reader.stream
-        threading.Thread(
-            target=lambda: outcome.set_result(self._execute(action, name, host, stream)),
-            daemon=True,
-        ).start()
-        return outcome
+        return in_thread(partial(self._execute, action, name, host, self._reader.stream))
 
     def close(self) -> None:
         self._poller.close()
@@ -130,25 +119,19 @@ class AgentClient:
         try:
             _fetch_summary(self._server, stream)
         except CommandError as error:
-            return f"not sent: {error}"
-        # The empty strings select the default strategy and pass no extra arguments.
-        if host:
-            method = _HOST_METHODS[action]
-            params = [name, host, ""] if action in ("start", "restart") else [name, host]
-        elif is_process(name):
-            method = f"{action}_process"
-            params = [name] if action == "stop" else ["", name, ""]
+            raise CommandError(f"not sent: {error}") from error
+        notes: list[str] = []
+        agent = supervisord.AgentClient(self._server, notes.append)
+        if action in ("move", "keep"):
+            (agent.move_process if action == "move" else agent.keep_copy)(name, host)
+            return ". ".join([f"{name} is running on {host}", *notes])
+        if action == "start":
+            outcome = agent.start_programs(name, address=host)
+        elif action == "stop":
+            outcome = agent.stop_programs(name, address=host)
         else:
-            method = f"{action}_application"
-            params = [name] if action == "stop" else ["", name]
-        warnings: list[str] = []
-        try:
-            call_rpc(
-                self._server, method, *params, True, timeout_s=WAIT_TIMEOUT_S, warn=warnings.append
-            )
-        except CommandError as error:
-            return str(error)
-        return " ".join(warnings)
+            outcome = agent.restart_programs(name, address=host)
+        return ". ".join([outcome["message"], *outcome["notes"]])
 
     def _poll(self) -> float:
         began_s = now_s()

@@ -40,7 +40,7 @@ class Confirmation:
 
 @dataclass(frozen=True, slots=True)
 class SentCommand:
-    """A command that was sent. `outcome` resolves to its error message, or to '' on success."""
+    """A command that was sent. `outcome` resolves to a message, or raises `CommandError`."""
 
     action: str
     name: str

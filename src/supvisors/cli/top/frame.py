@@ -35,13 +35,6 @@ MARGIN_LINES: Final = 5
 #: The minimum terminal width for showing a panel beside the view instead of in its place.
 SPLIT_WIDTH: Final = 164
 COMMANDS_SHOWN_MAX: Final = 3
-_PARTICIPLES: Final = {
-    "start": "started",
-    "stop": "stopped",
-    "restart": "restarted",
-    "move": "moved",
-    "keep": "kept",
-}
 
 
 def frame(controller: Controller, width: int, height: int) -> list[Line]:
@@ -167,9 +160,9 @@ def _outcome(model: ClusterModel, command: SentCommand) -> Span:
             plan_line(plan) for plan in model.summary["plans"] if plan_involves(command.name, plan)
         ]
         return f"◐ {what} · {'; '.join(plans) or 'in progress'}", BUSY
-    if problem := command.outcome.result():
+    if problem := command.outcome.exception():
         return f"✕ {what} · {problem}", BAD
-    return f"✓ {command.name} was {_PARTICIPLES[command.action]}{host_suffix}", GOOD
+    return f"✓ {command.outcome.result()}", GOOD
 
 
 def _host_suffix(action: str, host: str) -> str:

@@ -1,0 +1,137 @@
+"""Starts, stops and restarts whatever a name refers to, for the command line, `top` and the web UI.
+
+A name is a process (`group:name`), all processes of a group at once (`group:*`), or an application,
+whose start and stop order then applies. The previews in `what_if` call the same handlers.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from supvisors.agent.handlers import control, lookup
+from supvisors.agent.handlers.context import (
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    Verified,
+)
+from supvisors.agent.handlers.outcome import Outcome
+
+
+def start_programs(
+    context: CommandContext,
+    name: str,
+    strategy: str | int,
+    address: str,
+    extra_args: str,
+    here: bool,
+    wait: bool,
+) -> Verified:
+    """Start processes or an application, and succeed also if they were running already."""
+    request = partial(_start_request, context, name, strategy, address, extra_args, here, wait)
+    names = lookup.namespecs(context.view, name)
+    if ":" not in name and not address and (ordered := control.start_order(context, name)):
+        names = [each for each, rule in ordered.items() if not rule.wait_exit]
+    enabled = [n for n in names if lookup.desired_state(context.view, "process", n) != "disabled"]
+    host = context.view.local if here and _is_direct(context, name) else address
+    outcome = Outcome(name, enabled, host, wait)
+    return Verified(request, "ALREADY_STARTED", partial(outcome.of_start, extra_args))
+
+
+def stop_programs(context: CommandContext, name: str, address: str, wait: bool) -> Verified:
+    """Stop processes or an application, and succeed also if they were stopped already."""
+    outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
+    request = partial(_stop_request, context, name, address, wait)
+    return Verified(request, "NOT_RUNNING", outcome.of_stop)
+
+
+def restart_programs(
+    context: CommandContext,
+    name: str,
+    strategy: str | int,
+    address: str,
+    extra_args: str,
+    rolling: int,
+    wait: bool,
+) -> Verified:
+    """Stop processes or an application, and then start them."""
+    outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
+    request = partial(_restart_request, context, name, strategy, address, extra_args, rolling, wait)
+    return Verified(request, None, outcome.of_restart)
+
+
+def _start_request(
+    context: CommandContext,
+    name: str,
+    strategy: str | int,
+    address: str,
+    extra_args: str,
+    here: bool,
+    wait: bool,
+) -> Deferred[bool]:
+    _check_exclusive(address=address != "", here=here, strategy=strategy != "")
+    if address:
+        named = _processes(context, name, "--address")
+        return control.start_on_host(context, named, address, extra_args, wait)
+    if extra_args:
+        name = _processes(context, name, "--args")
+    if here and _is_direct(context, name):
+        return control.start_args(context, lookup.as_namespec(name), extra_args, wait)
+    strategy = "LOCAL" if here else strategy
+    if ":" in name:
+        return control.start_process(context, strategy, name, extra_args, wait)
+    return control.start_application(context, strategy, name, wait)
+
+
+def _stop_request(context: CommandContext, name: str, address: str, wait: bool) -> Deferred[bool]:
+    if address:
+        return control.stop_on_host(context, _processes(context, name, "--address"), address, wait)
+    if ":" in name:
+        return control.stop_process(context, name, wait)
+    return control.stop_application(context, name, wait)
+
+
+def _restart_request(
+    context: CommandContext,
+    name: str,
+    strategy: str | int,
+    address: str,
+    extra_args: str,
+    rolling: int,
+    wait: bool,
+) -> Deferred[bool]:
+    _check_exclusive(address=address != "", rolling=rolling != 0, strategy=strategy != "")
+    _check_exclusive(rolling=rolling != 0, args=extra_args != "")
+    if rolling:
+        return control.rolling_restart(context, lookup.as_namespec(name), rolling, wait)
+    if address:
+        named = _processes(context, name, "--address")
+        return control.restart_on_host(context, named, address, extra_args, wait)
+    if ":" in name or extra_args:
+        named = _processes(context, name, "--args")
+        return control.restart_process(context, strategy, named, extra_args, wait)
+    return control.restart_application(context, strategy, name, wait)
+
+
+def _is_direct(context: CommandContext, name: str) -> bool:
+    """Return whether `here` bypasses the master, which only the caller's own agent can do."""
+    return not context.console and not lookup.is_application(context.view, context.rules, name)
+
+
+def _check_exclusive(**options: bool) -> None:
+    given = [name for name, is_given in options.items() if is_given]
+    if len(given) > 1:
+        text = f"--{given[0]} cannot be combined with --{given[1]}"
+        raise CommandRejectedError("INCORRECT_PARAMETERS", text)
+
+
+def _processes(context: CommandContext, name: str, option: str) -> str:
+    """Return the namespec for an option that ignores an application's order, if it has none."""
+    is_several = len(lookup.namespecs(context.view, name)) > 1
+    if ":" not in name and is_several and control.is_ordered(context, name):
+        raise CommandRejectedError(
+            "INCORRECT_PARAMETERS",
+            f"{option} applies to processes, and {name} is an application with a start or stop "
+            f"order. Hint: name one process, or use '{name}:*' for all of them at once",
+        )
+    return lookup.as_namespec(name)
