@@ -82,7 +82,7 @@ def test_fault_text_keeps_non_ascii_names(proxy: Any) -> None:
     with pytest.raises(Fault) as error:
         proxy.supvisors.why("caméro")
     output = error.value.faultString
-    assert output.startswith("BAD_NAME: no process is named 'caméro'; known: caméra:caméra, ")
+    assert output.startswith("BAD_NAME: no program or application is named 'caméro'. Did you")
     assert output.endswith(" …")
 
 

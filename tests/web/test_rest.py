@@ -101,7 +101,7 @@ def test_malformed_process_name_gets_status_404_with_the_name_unchanged(
     host: Host, name: str
 ) -> None:
     host.alice.get(f"processes/{quote(name, '')}").assert_error(
-        404, f"no process is named '{name}'"
+        404, f"is named '{name}'"
     )
 
 

@@ -264,15 +264,6 @@ def test_a_disabled_process_is_left_out_of_the_start_of_a_group() -> None:
     assert asked.wanted.names == ("web:web_2",)
 
 
-@pytest.mark.parametrize("action", ["start", "restart"])
-@pytest.mark.parametrize(("context", "name"), [(CONTEXT, "cron"), (UNRANKED, "web")])
-def test_application_without_an_order_stands_for_all_its_processes(
-    action: str, context: CommandContext, name: str
-) -> None:
-    expected = asked_for(context, f"{action}_process", "", f"{name}:*", "", True)
-    assert asked_for(context, f"{action}_application", "", name, True) == expected
-
-
 def test_an_application_that_is_being_started_can_be_stopped() -> None:
     idle = of(CONTEXT, processes=(), plans=(PlanStatus("p1", "start", "web"),))
     assert asked_for(idle, "stop_application", "web", True) == master_request(
@@ -621,3 +612,12 @@ def test_rejection_without_a_quorum_has_only_one_hint() -> None:
 def test_quorum_recovery_on_a_working_master_is_rejected_as_unnecessary() -> None:
     _, text = rejection(of(CONTEXT, master=CONTEXT.view.local), "recover_quorum")
     assert "no recovery is needed" in text
+
+
+@pytest.mark.parametrize("action", ["start", "restart"])
+@pytest.mark.parametrize(("context", "name"), [(CONTEXT, "cron"), (UNRANKED, "web")])
+def test_application_without_an_order_stands_for_all_its_processes(
+    action: str, context: CommandContext, name: str
+) -> None:
+    expected = asked_for(context, f"{action}_process", "", f"{name}:*", "", True)
+    assert asked_for(context, f"{action}_application", "", name, True) == expected
