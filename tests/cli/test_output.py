@@ -121,7 +121,13 @@ def test_control_characters_from_any_source_are_escaped_on_a_terminal(tmp_path: 
     assert "␛]0;owned␇" in shown
     answers = {
         "tail_process": f"a\tb\n{CLEAR}",
-        "apply_rules": {"source": CLEAR, "changes": [CLEAR], "warnings": [], "digest": "", "previous_digest": ""},
+        "apply_rules": {
+            "source": CLEAR,
+            "changes": [CLEAR],
+            "warnings": [],
+            "digest": "",
+            "previous_digest": "",
+        },
         "stop_process": refused("FAILED", CLEAR),
     }
     with serving(Stub(**answers), tmp_path) as asked:

@@ -134,8 +134,6 @@ def test_show_supports_json_output(tmp_path: Path, capsys: pytest.CaptureFixture
     }
 
 
-
-
 def test_apply_fails_with_the_location_of_an_invalid_rule(tmp_path: Path) -> None:
     stub = Stub(apply_rules=refused("FAILED", "beta: rules.xml:4: not a whole number"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match=r"rules\.xml:4"):

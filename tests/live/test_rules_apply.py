@@ -195,12 +195,9 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         assert f"{files['alpha']} on alpha" in preview
         assert "including failover: station" in preview
         assert f"{files['alpha']} is not in use" in warnings(hosts, "alpha")
-        files["alpha"].write_text("")  # an empty file does not select the default
-        assert "is empty" in hosts.by_name["beta"].ctl("sapply_rules", str(files["alpha"]))
         assert [loading(hosts, name) for name in hosts.names] == [3, 3]
         files["alpha"].unlink()
         wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)
-        assert "alpha: applied" in hosts.by_name["beta"].ctl("sreload_rules")
 
 
 @pytest.mark.long("live-long")
@@ -250,6 +247,9 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         assert api.apply_rules()["hosts"] == dict.fromkeys(hosts.names, "applied")
         assert str(tmp_path / "beta" / "rules_") not in warnings(hosts, "beta")
         assert f"{tmp_path / 'alpha'}/rules_b.xml is not in use" not in warnings(hosts, "alpha")
+
+        assert "beta: applied" in hosts.by_name["alpha"].ctl("sreload_rules")
+        assert "is empty" in hosts.by_name["alpha"].ctl("sapply_rules", os.devnull)
 
         # The stored rules do not depend on the files.
         for file in (tmp_path / "beta").glob("rules_*.xml"):

@@ -126,9 +126,7 @@ class RulesSource:
         """Validate a rules file for this cluster, and compare it with the active rules."""
         return self._check({file: text}, processes)
 
-    def _check(
-        self, files: Mapping[str, bytes], processes: ProcessNames
-    ) -> CheckedRules:
+    def _check(self, files: Mapping[str, bytes], processes: ProcessNames) -> CheckedRules:
         try:
             rules, warnings = parse_files(files, self._host_names(), self._settings())
             found = validate_rules(rules, self._settings(), processes)

@@ -204,7 +204,9 @@ _ONLY_DEAD = Parameter(
     "only_dead", bool, "Remove no host unless all of them are dead.", default=False
 )
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
-_TEXT = Parameter("text", str, "The content of a rules file. The default is the configured file.", "")
+_TEXT = Parameter(
+    "text", str, "The content of a rules file. The default is the configured file.", ""
+)
 _RULES_FILE = Parameter("file", str, "The name of that file, for error messages.", "")
 _DRY_RUN = Parameter("dry_run", bool, "Only return what would change.", default=False)
 _FORCE = Parameter("force", bool, "Accept a backup of another cluster.", default=False)

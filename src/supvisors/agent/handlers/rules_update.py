@@ -9,9 +9,7 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import (
     CheckedRules,
     CommandContext,
-    CommandRejectedError,
     Deferred,
-    RulesChecker,
 )
 from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
@@ -50,10 +48,6 @@ def apply_rules(
     return Deferred(
         _master_request(context, checked), lambda _: {**body, "hosts": _hosts(context, checked)}
     )
-
-
-
-
 
 
 def _processes(context: CommandContext) -> dict[str, list[str]]:

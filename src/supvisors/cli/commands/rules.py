@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
-import os
 from collections.abc import Mapping
 from typing import Annotated, Final, TypedDict
 
@@ -19,19 +17,15 @@ from supvisors.api.results import (
     ProcessRuleBody,
     StrategiesBody,
 )
-from supvisors.cli.commands.rules_apply import apply_rules, local_conf, read_valid
+from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_name, is_process
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.setup.section import settings_of
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
-from supvisors.config import ConfigError
-from supvisors.rules import find_files
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 rules.command("check")(check_rules)
@@ -75,8 +69,6 @@ def _rules(ctx: typer.Context) -> None:
     """Show, check or change the rules of applications."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
-
-
 
 
 @rules.command("show")

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 
+from supvisors.api.results import RulesBody
 from supvisors.base.plain_text import in_xml, printable
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
@@ -22,7 +23,6 @@ from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
 from supvisors.config import ConfigError
 from supvisors.rules import find_files, read_file
-from supvisors.api.results import RulesBody
 
 _OUTCOMES: Final = {
     "applied": "applied on {hosts}",
@@ -38,7 +38,7 @@ def apply_rules(
             metavar="[FILE]...",
             show_default=False,
             help="The rules file to install, or several that form one set. "
-"The default is the configured rules_file or rules_files.",
+            "The default is the configured rules_file or rules_files.",
         ),
     ] = None,
     dry_run: DryRunOption = False,
