@@ -36,6 +36,7 @@ from supvisors.core.protocol.messages import (
     NameResponse,
     TableMessage,
 )
+from supvisors.domain.notice import Notice
 
 Schedule = Callable[[float, Callable[[], None]], None]
 DeliveryRule = Callable[[str, str], Sequence[float]]
@@ -187,7 +188,7 @@ class MemoryTransport:
         return self._session.counts
 
     @property
-    def version_errors(self) -> Mapping[str, str]:
+    def version_errors(self) -> Mapping[str, Notice]:
         """An error message for each peer whose latest message had an incompatible bus version."""
         return self._session.version_errors
 

@@ -279,7 +279,7 @@ def test_invitation_can_be_used_once_and_expires(tmp_path: Path) -> None:
         assert await it.join(line, gamma) == ""
         for _ in range(2):
             assert "was already used by gamma" in await it.join(line, delta)
-        for lines in (it.log.lines, it.admission.warnings()):
+        for lines in (it.log.lines, list(map(str, it.admission.warnings()))):
             for words in ("the name is taken", "was already used by gamma"):
                 assert sum(words in each for each in lines) == 1
         it.later_s = 61

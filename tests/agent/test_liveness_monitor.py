@@ -322,11 +322,11 @@ async def test_refused_connection_is_not_a_death_if_the_port_never_responded(
     for _ in range(REFUSALS + 1):
         await peer.until_reported(SILENT)
     assert GONE not in peer.reports
-    assert peer.prober.warning() == "", "the core warns about unreachable hosts"
+    assert peer.prober.warning() is None, "the core warns about unreachable hosts"
     peer.set_target(ask=False)
-    assert (
-        "(liveness probe). Hint: open the port in that host's firewall"
-    ) in peer.prober.warning()
+    assert ("(liveness probe). Hint: open the port in that host's firewall") in str(
+        peer.prober.warning()
+    )
     peer.prober.close()
 
 
@@ -339,7 +339,7 @@ async def test_the_warning_names_a_failed_lookup_instead_of_the_firewall(
     peer.set_target()
     await peer.until_reported(SILENT)
     peer.set_target(ask=False)
-    assert "-beta.invalid does not resolve" in peer.prober.warning()
+    assert "-beta.invalid does not resolve" in str(peer.prober.warning())
     peer.prober.close()
 
 

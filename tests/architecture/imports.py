@@ -103,8 +103,8 @@ ALLOWED = {
     "api.roles": _allow(standard=PURE),
     "api.results": _allow(standard=PURE),
     "api.table": _allow("api.results api.roles", standard=PURE),
-    "api": _allow("wire", "msgspec", PURE),
-    "system": _allow("api config base runtime", "psutil"),
+    "api": _allow("domain.notice wire", "msgspec", PURE),
+    "system": _allow("api config domain.notice base runtime", "psutil"),
     "keys": _allow("base runtime system", "zmq"),
     "storage": _allow(
         "api config core.plausibility core.protocol keys domain base runtime system",
@@ -125,7 +125,7 @@ ALLOWED = {
     "agent.handlers": _allow(
         "agent.dump api core journal domain rules.checks rules.table wire", "msgspec"
     ),
-    "plugin": _allow("api.roles api.table domain.runs base runtime", "supervisor"),
+    "plugin": _allow("api.roles api.table domain.notice domain.runs base runtime", "supervisor"),
     "supervisorctl": _allow("api.table base", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "agent": _allow(

@@ -33,7 +33,11 @@ class NatsHost(Agent):
 
     def shown(self, words: str) -> list[str]:
         """Return the lines of `status` that have these words."""
-        lines = [*self.engine.warnings(), *self.engine.shared_warnings(), *self.engine.notes()]
+        lines = [
+            *map(str, self.engine.warnings()),
+            *map(str, self.engine.shared_warnings()),
+            *self.engine.notes(),
+        ]
         return [each for each in lines if words in each]
 
     def logged(self, words: str) -> list[str]:

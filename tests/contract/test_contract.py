@@ -55,6 +55,7 @@ from supvisors.core.protocol.messages import (
     HostSets,
 )
 from supvisors.domain.model import SupvisorsState
+from supvisors.domain.notice import Notice
 from tests.contract.drivers import (
     CODEC,
     Agent,
@@ -710,7 +711,7 @@ def test_member_receives_only_the_short_heartbeats_of_directors(driver: Driver) 
     load(driver, member, "alpha")
     driver.until(lambda: alpha.of(HeartbeatReceived, "gamma"), gamma.tick)
     alpha.record(1, 2)
-    alpha.tick(leads=True, reachable=("beta", "gamma"), warnings=("a full disk",))
+    alpha.tick(leads=True, reachable=("beta", "gamma"), warnings=(Notice("disk", "a full disk"),))
     driver.until(lambda: member.of(HeartbeatReceived, "alpha")[-1].heartbeat.leads)
     heartbeat = member.of(HeartbeatReceived, "alpha")[-1].heartbeat
     assert (heartbeat.reachable, heartbeat.warnings) == ((), ())
@@ -878,7 +879,7 @@ def test_a_peer_with_another_bus_version_is_rejected_until_the_versions_match(
     driver.until(lambda: sum(alpha.bus.counts.values()) == 2 or alpha.facts)
     assert dict(alpha.bus.counts) == {("beta", "incompatible protocol version"): 2}
     assert (alpha.facts, beta.answers) == ([], [])
-    error = alpha.bus.version_errors["beta"]
+    error = str(alpha.bus.version_errors["beta"])
     assert f"beta are rejected because it uses bus version {version} " in error
     assert f"alpha uses bus version {VERSION}. Hint: " in error
     assert f"{outdated} has the older one" in error

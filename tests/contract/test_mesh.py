@@ -148,7 +148,7 @@ def test_host_connects_to_its_first_peer_once_its_own_port_is_free(
         with socket.create_server((own.host, own.port + offset)):
             driver.run(lambda: engine.update_roster([RosterEntry("beta", 1, beta.host, beta.port)]))
             tick()
-            (warning,) = engine.shared_warnings()
+            (warning,) = map(str, engine.shared_warnings())
             assert f"port {own.port + offset} (retrying" in warning
         driver.until(lambda: taken, tick)
         assert engine.shared_warnings() == []
@@ -200,7 +200,9 @@ def test_host_name_lookup_is_retried_until_it_succeeds(driver: MeshDriver) -> No
 
     mesh = driver.loop.run_until_complete(make())
     driver.until(mesh.lookup_warnings)
-    assert "beta.example.org does not resolve (no such host)" in mesh.lookup_warnings()["beta"]
+    assert (
+        "beta.example.org does not resolve (no such host)" in mesh.lookup_warnings()["beta"].title
+    )
     driver.until(lambda: taken, beta.tick)
     assert mesh.lookup_warnings() == {}
     assert isinstance(taken[0], HeartbeatReceived)

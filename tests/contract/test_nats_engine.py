@@ -23,6 +23,7 @@ from supvisors.bus.nats.transport import PART
 from supvisors.cli.demo.servers import NatsServers, ServerEndpoint
 from supvisors.core.protocol.inputs import HeartbeatReceived, NatsLink
 from supvisors.core.protocol.messages import LeaseValue
+from supvisors.domain.notice import Notice
 from tests.contract.drivers import CODEC
 from tests.contract.nats_hosts import NatsHost, NatsHosts
 from tests.contract.raw_user import RawUser
@@ -333,11 +334,11 @@ def test_warns_about_a_failed_server_until_it_returns(
 def test_new_warning_is_shown_after_a_full_warning_list_shrinks() -> None:
     warnings = NatsWarnings(RecordingLog())
     for number in range(WARNINGS_MAX + 1):
-        warnings.set(str(number), f"trouble {number}")
-    assert "further NATS problems are not shown" in warnings.lines()[-1]
+        warnings.set(Notice(str(number), f"trouble {number}"))
+    assert warnings.current()[-1].code == "nats_more"
     warnings.clear("0")
-    warnings.set("last", "the last one")
-    assert "the last one" in warnings.lines()
+    warnings.set(Notice("last", "the last one"))
+    assert warnings.current()[-1].code == "last"
 
 
 def test_in_memory_bucket_disables_the_lease_until_it_is_deleted(

@@ -23,6 +23,7 @@ from supvisors.core.protocol.inputs import MasterRequest, ProbeReport, SetAbsenc
 from supvisors.core.protocol.messages import Request
 from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome
 from tests.agent.handlers.contexts import context_for
 from tests.core.executing import ExecutingCluster
@@ -485,6 +486,35 @@ def test_member_keeps_the_directors_status_and_adds_its_own_warnings() -> None:
     cluster = started(db=ELSEWHERE, web=OPTIONAL)
     lose("gamma")(cluster)
     relayed = {**agreed(cluster), "master": "alpha", "warnings": cluster.view("alpha").warnings}
-    found = with_member_warnings(relayed, ["the disk is full. Hint: free some space"])
+    found = with_member_warnings(relayed, [Notice("disk", "the disk is full", "free some space")])
     assert levels(found) == ("Degraded", "Degraded")
     assert [each["cause"] for each in found["problems"]] == ["host_down", "other"]
+
+
+def test_rewording_the_warnings_changes_no_id_code_or_subject() -> None:
+    cluster = started(db=ELSEWHERE, web=OPTIONAL)
+    lose("gamma")(cluster)
+    view = cluster.view("alpha")
+    disks = [Notice("disk", f"/{n} is full", "free it", f"/{n}", "host:beta") for n in "12"]
+    view = replace(view, notices=(*view.notices, *disks))
+    title = "reworded. Hint: part of the title"
+    reworded = replace(
+        view,
+        notices=tuple(replace(each, title=title) for each in view.notices),
+        findings=tuple(
+            each._replace(warning=each.warning and replace(each.warning, title=title))
+            for each in view.findings
+        ),
+    )
+    before, after = health_fields(view), health_fields(reworded)
+    assert before["warning_details"] == after["warning_details"]
+    assert [each["id"] for each in before["problems"]] == [each["id"] for each in after["problems"]]
+    assert [(each["code"], each["subject"]) for each in after["problems"]] == [
+        ("host_silent", "host:gamma"),
+        ("disk", "host:beta"),
+        ("disk", "host:beta"),
+    ]
+    assert (after["problems"][-1]["title"], after["problems"][-1]["hint"]) == (title, "free it")
+    # The ID of a warning does not depend on others of its kind.
+    alone = health_fields(replace(view, notices=(disks[1],)))
+    assert alone["problems"][-1]["id"] == before["problems"][-1]["id"]

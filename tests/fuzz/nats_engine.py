@@ -98,9 +98,10 @@ class NatsTarget(FuzzTarget):
         acts = (*[self._message] * 5, self._lease, self._bucket, self._past, self._relayed)
         word = await self.rng.choice(acts)(self._engine)
         assert (self._errors, [x for x in self._log.lines if x.startswith("critical")]) == ([], [])
-        assert self._engine.server or "already uses the name" in self._engine.warnings()[0]
+        assert self._engine.server or self._engine.warnings()[0].code == "nats_name_in_use"
         assert all(
-            line.isprintable() for line in self._engine.shared_warnings() + self._engine.warnings()
+            str(line).isprintable()
+            for line in self._engine.shared_warnings() + self._engine.warnings()
         )
         return word
 

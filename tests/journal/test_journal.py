@@ -75,7 +75,7 @@ def test_disk_usage_is_bounded_during_a_flood_of_large_events(
         if number % 100 == 0:
             harness.settle()
     harness.until(lambda: _size(tmp_path) < 30 * MB)
-    assert any("events are missing" in warning for warning in harness.journal.warnings())
+    assert any(warning.code == "journal_incomplete" for warning in harness.journal.warnings())
 
 
 def test_skipping_events_does_not_grow_the_write_ahead_spool_files_without_limit(
@@ -250,7 +250,7 @@ def test_full_disk_loses_no_events_while_the_buffer_has_room(
             "cannot be written; events are still delivered" in said for said in harness.log.lines
         )
     )
-    assert "the event journal in" in harness.journal.warnings()[0]
+    assert harness.journal.warnings()[0].code == "journal_not_written"
     page = harness.read(2990)
     assert numbers(page) == list(range(2991, 3000)), "what waits for the disk can be had"
     assert page.safe < 2999
@@ -280,7 +280,7 @@ def test_events_lost_to_a_full_disk_leave_a_gap_and_a_warning(
     harness.add(3001)
     harness.settle()
     assert numbers(harness.read(0, count=10_000)) == [*range(1, 1002), 3001]
-    assert harness.journal.warnings() == [
+    assert list(map(str, harness.journal.warnings())) == [
         f"1999 events are missing from the event journal in {harness.journal.directory}"
     ]
     harness.until(lambda: any("written again lost=1999" in said for said in harness.log.lines))

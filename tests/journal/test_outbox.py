@@ -157,7 +157,7 @@ def test_warns_about_events_evicted_before_they_were_stored(tmp_path: Path, kept
             host.start()
             await until(lambda: host.outbox.behind == 0)
             assert len(await stored(nats_servers)) == kept
-            (warning,) = host.outbox.warnings()
+            (warning,) = map(str, host.outbox.warnings())
             assert f"the NATS event stream is missing {10 - kept} events of this host" in warning
             assert sum(warning in line for line in host.log.lines) == 1
 

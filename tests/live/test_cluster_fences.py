@@ -112,7 +112,7 @@ def test_fence_takes_effect_even_if_the_disk_is_full(tmp_path: Path) -> None:
         wait_for(lambda: "cannot be written" in hosts.by_name["alpha"].agent_log(), hosts.logs)
         wait_for(lambda: "cannot be written" in str(hosts.status("alpha")["warnings"]), hosts.logs)
         warnings = "\n".join(hosts.status("alpha")["warnings"])
-        assert "Make sure that the disk is not full" in warnings
+        assert "make sure that the disk is not full" in warnings
         assert "applied, but not saved" in _refused(hosts, "alpha", "unfence", "beta")
         hosts.wait_operation()
         hosts.wait_consistent()

@@ -121,8 +121,8 @@ def test_failure_is_reported_until_a_directory_can_be_written(
     table, _ = start(RUNNING)
     table.change(lambda file: file.add(PROGRAM))
     table.repair()
-    assert "cannot write the PID table" in table.problem
+    assert getattr(table.problem, "code", "") == "pid_table_not_written"
     parents[1].mkdir()
     table.repair()
-    assert table.problem == ""
+    assert table.problem is None
     assert survivors(table.path, PID) == (PROGRAM,)

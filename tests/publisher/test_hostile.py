@@ -271,7 +271,7 @@ def test_connections_above_the_limit_are_closed_with_a_warning(
             harness.run_once()
         harness.until(lambda: harness.port.disconnect_counts[CUT_CROWD] > 0)
         harness.until(lambda: len(harness.port._connections) <= CONNECTIONS_MAX)
-        (warning,) = harness.publisher.warnings()
+        (warning,) = map(str, harness.publisher.warnings())
         assert f"of {CONNECTIONS_MAX} client connections to {HOST}:{harness.port_number}" in warning
         check(harness, good)
     finally:
@@ -307,7 +307,7 @@ def test_one_user_cannot_use_up_all_connections(harness: PublisherHarness, good:
             while not client.poll(1):
                 harness.run_once()
                 harness.publish(BODIES[0])
-        (warning,) = harness.publisher.warnings()
+        (warning,) = map(str, harness.publisher.warnings())
         assert (f"by uid {NOBODY.pw_uid}. When the limit is reached") in warning
         harness.publish(BODIES[1])
         while tuple(good.recv_multipart()) != encode(BODIES[1]):

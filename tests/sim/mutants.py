@@ -302,4 +302,4 @@ class NeverWarns(Core):
     """Shows no warnings."""
 
     def view(self) -> ClusterView:
-        return replace(super().view(), warnings=())
+        return replace(super().view(), notices=())

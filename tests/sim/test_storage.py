@@ -139,6 +139,9 @@ class Cluster(StarWorld):
         self.wait(lambda: master.core.table.is_committed(records[-1].key))
         assert master.core.table.is_writable
 
+    def codes(self, name: str) -> set[str]:
+        return {each.code for each in self.agent(name).view.notices}
+
     def warnings(self, name: str) -> str:
         return " ".join(self.agent(name).view.warnings)
 
@@ -245,7 +248,7 @@ def test_deleted_stream_is_restored_by_the_master(stream: RealStream) -> None:
     assert stream.loop.run_until_complete(stream.client.is_lost())
     cluster.master.handle_input(TableStreamLost())
     cluster.pass_time(2.0)
-    assert all("was restored" in cluster.warnings(name) for name in cluster.hosts)
+    assert all("table_restored" in cluster.codes(name) for name in cluster.hosts)
     cluster.cut_power(*cluster.hosts)
     cluster.hosts["gamma"].disk.erase(is_noticed=False)
     cluster.start("gamma")
@@ -328,7 +331,7 @@ def test_full_disks_stop_commits_only_on_a_majority() -> None:
     assert "have not: alpha, beta" in cluster.warnings("gamma")
     cluster.hosts["beta"].disk.is_full = False
     cluster.wait(lambda: has(master, SECOND))
-    assert master.core.table.problem == ""
+    assert master.core.table.problem is None
 
 
 @pytest.mark.parametrize("is_noticed", [False, True])
@@ -341,7 +344,7 @@ def test_voter_that_lost_its_disk_counts_only_after_it_has_the_table(is_noticed:
     cluster.start("beta", "gamma")
     cluster.pass_time(30.0)
     assert cluster.masters() == []
-    assert "cannot be committed" in cluster.warnings("gamma")
+    assert "table_not_committed" in cluster.codes("gamma")
     cluster.start("alpha")
     assert has(cluster.master, FIRST)
     cluster.pass_time(5.0)
@@ -358,7 +361,7 @@ def test_cluster_continues_with_the_last_surviving_table_once_all_directors_resp
         cluster.hosts[name].disk.erase(is_noticed=True)
     cluster.start("beta", "gamma")
     cluster.write(SECOND)
-    cluster.wait(lambda: "recent changes may be lost" in cluster.warnings("alpha"))
+    cluster.wait(lambda: "voters_replaced" in cluster.codes("alpha"))
     assert has(cluster.master, FIRST)
 
 

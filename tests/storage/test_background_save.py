@@ -70,9 +70,8 @@ def test_hanging_disk_causes_a_warning_and_later_gets_the_latest_records(
     saver.save(SECOND)
     monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
     saver.save(THIRD)  # does not wait again
-    assert saver.warnings() == [
-        f"The disk of {tmp_path} does not respond. Hint: check the disk; until the disk recovers, "
-        "changes to fences are lost if the agent restarts."
+    assert [(each.code, each.item) for each in saver.warnings()] == [
+        ("disk_not_responding", "fences")
     ]
     assert on_disk(tmp_path) == FIRST
     disk.set()
@@ -90,8 +89,10 @@ def test_write_error_causes_a_warning_until_a_save_succeeds(tmp_path: Path) -> N
     saver = BackgroundSaver(str(tmp_path / "file" / "state"), FENCES, Log())
     (tmp_path / "file").write_text("")
     saver.save(FIRST)
-    (warning,) = saver.warnings()
-    assert ("cannot be written (Not a directory). Make sure that the disk is not full") in warning
+    (warning,) = map(str, saver.warnings())
+    assert (
+        "cannot be written (Not a directory). Hint: make sure that the disk is not full"
+    ) in warning
     (tmp_path / "file").unlink()
     saver.save(SECOND)
     assert saver.warnings() == []

@@ -262,7 +262,7 @@ def test_a_logfile_of_the_previous_user_does_not_prevent_the_start(tmp_path: Pat
     log = Log()
     with acting_as(Owner(65534, 65534, ())):
         open_log(replace(settings(NEAR, None), logfile=str(path)), hello(), log)
-    assert "Permission denied" in log.warnings()[0]
+    assert "Permission denied" in log.warnings()[0].title
     log.retry()
     assert not log.warnings()
     log.close()

@@ -79,7 +79,7 @@ def test_lock_of_another_process_is_reported_while_it_is_held(tmp_path: Path, st
         assert holder.stdout is not None
         holder.stdout.readline()
         lock.refresh()
-        assert "another agent has locked this directory" in lock.warnings()[0]
+        assert lock.warnings()[0].code == "state_dir_in_use"
         assert owner_of(state) is None
     lock.refresh()
     assert lock.warnings() == ()

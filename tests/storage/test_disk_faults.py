@@ -72,7 +72,7 @@ def test_latest_records_are_saved_when_the_disk_recovers(bad_disk: Disk) -> None
     saver = BackgroundSaver(str(bad_disk.path), FENCES, log)
     saver.save(FENCED)
     saver.save(UNFENCED)
-    assert "cannot be written" in saver.warnings()[0]
+    assert saver.warnings()[0].code == "state_file_error"
     bad_disk.repair()
     wait_for(lambda: not saver.warnings(), "the warning ends")
     assert StateFile(str(bad_disk.path), FENCES).load() == UNFENCED
@@ -168,11 +168,11 @@ def test_journal_opened_after_disk_recovery_continues_with_a_gap_for_dropped_eve
         with closing(_events_without_a_journal_yet(disk.path)) as events:
             for _ in range(5):
                 source.change(events)
-            assert "2 events are missing" in events.warnings()[1]
+            assert "2 events are missing" in events.warnings()[1].title
             disk.repair()
             await _until(lambda: events.own_position == (identity, 4))
             source.change(events)
-            (warning,) = events.warnings()
+            (warning,) = map(str, events.warnings())
             assert "2 events are missing" in warning
 
     asyncio.run(scenario())
@@ -250,7 +250,7 @@ def test_the_key_of_an_added_or_removed_host_is_updated_on_retry(
 
             def warning_text() -> str:
                 engine.poll()
-                return " ".join(engine.shared_warnings())
+                return " ".join(map(str, engine.shared_warnings()))
 
             engine.update_roster([entry])
             await _until(lambda: os.strerror(errno.EROFS) in warning_text())
@@ -269,7 +269,7 @@ def test_the_log_file_reports_how_many_lines_it_lost(
         log.to_file(str(path), 1000, 1)
         for _ in range(3):
             log.write("info", "lost")
-        assert "cannot be written" in log.warnings()[0]
+        assert log.warnings()[0].code == "log_not_written"
         bad_disk.repair()
         log.retry()
         assert log.warnings() == []

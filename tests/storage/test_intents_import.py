@@ -61,5 +61,5 @@ def test_a_damaged_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     saved = SavedRecords(str(tmp_path), Log())
     assert saved.load({}).desired == ()
     (warning,) = saved.warnings()
-    assert "renamed to intents.json.damaged" in warning
+    assert "renamed to intents.json.damaged" in str(warning)
     assert [path.name for path in tmp_path.iterdir()] == ["intents.json.damaged"]

@@ -53,7 +53,7 @@ def test_corrupt_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     (tmp_path / FILE_NAME).write_bytes(both[:-2] + bytes([both[-2] ^ 1]) + both[-1:])
     writer = TableWriter(str(tmp_path), Log(), print)
     assert writer.load() == SavedTable(is_lost=True)
-    assert DAMAGED_NAME in writer.warnings()[0]
+    assert DAMAGED_NAME in writer.warnings()[0].title
     assert TableFile(str(tmp_path)).load().is_lost, "the next agent knows it too"
 
 
@@ -71,7 +71,7 @@ def test_failed_write_is_reported_until_one_succeeds(tmp_path: Path) -> None:
     (tmp_path / FILE_NAME).mkdir()
     writer.save(SNAPSHOT)
     assert not outcomes.get(timeout=10)
-    assert "cannot be written" in writer.warnings()[0]
+    assert writer.warnings()[0].code == "table_not_written"
     (tmp_path / FILE_NAME).rmdir()
     writer.save(SNAPSHOT)
     assert outcomes.get(timeout=10)

@@ -13,9 +13,9 @@ resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100))
 files = []
 while not near_limits():
     files.append(os.open("/dev/null", os.O_RDONLY))
-print(near_limits())
+print(list(map(str, near_limits())))
 os.close(files.pop())
-print(near_limits())
+print(list(map(str, near_limits())))
 """
 
 

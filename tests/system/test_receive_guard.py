@@ -39,7 +39,7 @@ def test_only_undelivered_bytes_count_towards_the_limit() -> None:
         guard.scan()
         assert ends[0].recv(1) == b""
         guard.scan()
-        (warning,) = guard.warnings()
+        (warning,) = map(str, guard.warnings())
         assert warning.startswith("1 connections on the port were closed")
 
 
@@ -62,4 +62,4 @@ def test_a_silent_connection_is_closed_first_when_there_are_too_many() -> None:
         guard.scan()
         assert silent[0].recv(1) == b""
         transfer(*active, 1)
-        assert "too many" in guard.warnings()[0]
+        assert "too many" in guard.warnings()[0].title

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.api.control_socket import ClusterSummary
+from supvisors.api.results import WarningBody
 from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.domain.model import (
     AddressState,
@@ -48,7 +49,11 @@ class Watcher:
         self.sent += self.watch.handle_status(now * 1000, status)
 
     def summary(self, now: int, master: str, *warnings: str, agent: bool = True) -> None:
-        summary = ClusterSummary(self.name, agent, master, warnings=warnings)
+        """Send a summary in which the first word of each warning is its ID."""
+        details = [WarningBody(id=each.split()[0], code="late", subject="") for each in warnings]
+        summary = ClusterSummary(
+            self.name, agent, master, warnings=warnings, warning_details=details
+        )
         self.sent += self.watch.handle_summary(now * 1000, summary)
 
     @property
@@ -92,18 +97,19 @@ def test_after_an_agent_restart_only_states_that_differ_from_before_are_notified
     assert watcher.texts == ["c is SILENT"]
 
 
-def test_a_warning_is_not_repeated_when_its_numbers_change_or_it_briefly_clears() -> None:
+def test_a_warning_is_not_repeated_when_its_text_changes_or_it_briefly_clears() -> None:
     watcher = Watcher("a")
     watcher.summary(5, "a", "web-1 is 2 s late", "an agent is just back")
     watcher.summary(10, "a", "web-1 is 3 s late")
     watcher.summary(11, "a")
-    watcher.summary(14, "a", "web-1 is 4 s late")
+    for now in (14, 20):
+        watcher.summary(now, "a", "web-1 lags by 4 s")
     for now in (30, 35, 40):
         watcher.summary(now, "a", "web-2 is 4 s late")
     assert watcher.texts == [
         "web-1 is 3 s late",
         "web-2 is 4 s late",
-        "resolved: web-1 is 4 s late",
+        "resolved: web-1 lags by 4 s",
     ]
 
 

@@ -74,6 +74,7 @@ from supvisors.core.protocol.outputs import (
 from supvisors.core.protocol.records import DirectorRecord
 from supvisors.core.view import ProcessExplanation
 from supvisors.domain.model import ProcessInfo, ProcessState, Topology
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.publisher import HOST
 from supvisors.publisher.service import EventService
@@ -421,12 +422,16 @@ class Agent:
         """Whether the agent has stopped only in order to restart in another role."""
         return self._restarts and not self._is_stopping
 
-    def _role_warnings(self) -> tuple[str, ...]:
+    def _role_warnings(self) -> tuple[Notice, ...]:
         if not self._has_new_role or self._records.is_role_saved:
             return ()
         return (
-            "this host was promoted or demoted, but cannot take up its new role, because the role "
-            "cannot be saved. Hint: set state_dir, or check its disk",
+            Notice(
+                "role_not_saved",
+                "this host was promoted or demoted, but cannot take up its new role, because the "
+                "role cannot be saved",
+                "set state_dir, or check its disk",
+            ),
         )
 
     def _set_timer(self, now: float) -> None:
@@ -484,12 +489,12 @@ class Agent:
     def _with_own_warnings(self, view: ClusterView) -> ClusterView:
         # A suspended member ignores the directors, so do not warn that they are unreachable.
         relay_warnings = () if self._core.own_name.is_suspended else self._router.warnings()
-        warnings = (*relay_warnings, *view.warnings, *self._host_warnings())
-        warnings = (*warnings, *self._peers.warnings(view), *self._join_service.warnings())
-        warnings = (*warnings, *self._rules.host_warnings())
-        return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))
+        own = (*self._host_warnings(), *self._peers.warnings(view), *self._join_service.warnings())
+        own = tuple(each.about(f"host:{view.local}") for each in own)
+        notices = (*relay_warnings, *view.notices, *own, *self._rules.host_warnings())
+        return dataclasses.replace(view, notices=notices, notes=tuple(self._peers.engine.notes()))
 
-    def _host_warnings(self) -> tuple[str, ...]:
+    def _host_warnings(self) -> tuple[Notice, ...]:
         """Return the warnings about this host, which are shown on all hosts of the cluster."""
         found = (*self._records.warnings(), *self._events.warnings(), *near_limits())
         return (

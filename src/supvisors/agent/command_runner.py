@@ -200,7 +200,7 @@ class CommandRunner:
         elif any(saver.is_writing for saver in unsaved) and loop.time() < deadline_s:
             loop.call_later(SAVE_POLL_S, self._confirm, reply, save_counts, deadline_s)
         else:
-            causes = " ".join(line for saver in unsaved for line in saver.warnings())
+            causes = " ".join(f"{each}." for saver in unsaved for each in saver.warnings())
             text = f"the command was applied, but not saved on {self._context().view.local}"
             reply(fault=NOT_SAVED, text=f"{text}. {causes} The agent keeps retrying.")
 

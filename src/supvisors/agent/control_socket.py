@@ -32,6 +32,7 @@ from supvisors.api.control_socket import (
 )
 from supvisors.api.table import ROUTED
 from supvisors.core.protocol.outputs import LogEntry
+from supvisors.domain.notice import Notice
 from supvisors.runtime.run_directory import locate
 
 #: The fraction of CPU time for computing cluster summaries, and the minimum interval between two.
@@ -90,13 +91,13 @@ class ControlSocket:
         self._summary_timer: asyncio.TimerHandle | None = None
         self._summary_due_s = 0.0
         self._sent_summary: SummaryUpdate | None = None
-        self._http_warnings: tuple[str, ...] = ()
-        self._socket_warnings: tuple[str, ...] = ()
+        self._http_warnings: tuple[Notice, ...] = ()
+        self._socket_warnings: tuple[Notice, ...] = ()
         self._socket_file: os.stat_result | None = None
         self._repair: asyncio.Task[None] | None = None
 
     @property
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Notice, ...]:
         """The warnings about the control socket, and those of the HTTP server."""
         return (*self._socket_warnings, *self._http_warnings)
 
@@ -114,14 +115,15 @@ class ControlSocket:
         try:
             await self._listen(locate(path))
         except OSError as error:
-            warning = (
+            warning = Notice(
+                "control_socket_missing",
                 f"cannot create the control socket {path} ({error.strerror or error}), so the HTTP "
-                "server cannot connect to the agent. Hint: make the socket's directory writable "
-                "for the agent, which keeps retrying"
+                "server cannot connect to the agent",
+                "make the socket's directory writable for the agent, which keeps retrying",
             )
             if not self._socket_warnings:
                 self._write_log(
-                    LogEntry("cannot create the control socket", (("why", warning),), "warn")
+                    LogEntry("cannot create the control socket", (("why", str(warning)),), "warn")
                 )
             self._socket_warnings = (warning,)
         else:

@@ -36,6 +36,7 @@ from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request, RosterEntry
 from supvisors.domain.model import Topology
+from supvisors.domain.notice import Notice
 from supvisors.keys import Keys
 from supvisors.rules import combine_files, find_files
 from supvisors.system.log import Log
@@ -144,13 +145,13 @@ class InvitationService:
             own.name, own.host, port, key, secret, expires_s, self._has_keys, name
         ).line
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the reasons why recent join requests were rejected."""
         now_s = time.monotonic()
         self._rejections = {
             line: end_s for line, end_s in self._rejections.items() if now_s < end_s
         }
-        return list(self._rejections)
+        return [Notice("join_rejected", line) for line in self._rejections]
 
     # --- for the agent ---------------------------------------------------------------------
 
@@ -190,7 +191,7 @@ class InvitationService:
 
     def _reject(self, respond: ResponseCallback, why: str) -> None:
         line = f"rejected a host's request to join the cluster ({' '.join(why.split())[:300]})"
-        if line not in (shown := self.warnings()) and len(shown) < REJECTIONS_MAX:
+        if len(self.warnings()) < REJECTIONS_MAX and line not in self._rejections:
             self._rejections[line] = time.monotonic() + RECENT_S
             self._log.write("warn", line)
         respond(encode_join(Welcome(why)))

@@ -18,6 +18,7 @@ from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.cluster.host_names import why_invalid
 from supvisors.core.protocol.messages import RosterEntry
+from supvisors.domain.notice import Notice
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
 from supvisors.system.log import Log
 
@@ -97,7 +98,7 @@ class JoinService:
         """Complete or expire open invitations. Call it every tick and when the hosts change."""
         self._invitations.poll()
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the reasons why recent join requests were rejected."""
         return self._invitations.warnings()
 

@@ -26,6 +26,7 @@ from supvisors.config import PROBE_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.protocol.inputs import HolderResponded, ProbeReport
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import MonitorProbes, ProbeTarget
+from supvisors.domain.notice import Notice
 from supvisors.runtime.liveness_probe import ProbeEndpoint, proof, request_proof
 from supvisors.system.log import Log
 
@@ -251,20 +252,24 @@ class PeerProber:
         if self._retry is not None:
             self._retry.cancel()
 
-    def warning(self) -> str:
-        """Return a warning if the probe port has been unreachable for too long, or else ''."""
+    def warning(self) -> Notice | None:
+        """Return a warning if the probe port has been unreachable for too long."""
         if self._target.ask or self._loop.time() < self._unreached_since_s + UNREACHED_S:
-            return ""  # the core itself warns about a host whose heartbeats are missing
+            return None  # the core itself warns about a host whose heartbeats are missing
         if self._lookup_error and not self._target.ip:
-            return (
+            return Notice(
+                "probe_name_unresolved",
                 f"cannot probe whether {self._address} is alive (retrying automatically): its host "
-                f"name {self._host} does not resolve ({self._lookup_error}). Hint: add the name to "
-                "DNS or /etc/hosts"
+                f"name {self._host} does not resolve ({self._lookup_error})",
+                "add the name to DNS or /etc/hosts",
+                self._address,
             )
-        return (
-            f"cannot reach port {self._probe_port} of {self._address} (liveness probe). Hint: open "
-            "the port in that host's firewall. Otherwise, if only its agent stops, the whole host "
-            "is mistaken for a lost host"
+        return Notice(
+            "probe_port_unreachable",
+            f"cannot reach port {self._probe_port} of {self._address} (liveness probe)",
+            "open the port in that host's firewall. Otherwise, if only its agent stops, the whole "
+            "host is mistaken for a lost host",
+            self._address,
         )
 
     # --- the connection --------------------------------------------------------------------
@@ -478,14 +483,18 @@ class LivenessMonitor:
         if result.answer == "lives":
             self._report(HolderResponded(result.address))
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the warnings about the local probe port and about unreachable ones."""
-        found = [text for prober in self._active if (text := prober.warning())]
+        found = [each for prober in self._active if (each := prober.warning())]
         if len(found) > WARNINGS_MAX:
             found[WARNINGS_MAX:] = [
-                f"liveness probes also fail for {len(found) - WARNINGS_MAX} more hosts"
+                Notice(
+                    "probe_more",
+                    f"liveness probes also fail for {len(found) - WARNINGS_MAX} more hosts",
+                )
             ]
-        return [self._problem, *found] if self._problem else found
+        own = Notice("probe_not_listening", self._problem, "check the port with 'ss -ltnp'")
+        return [own, *found] if self._problem else found
 
     def close(self) -> None:
         """Stop probing. The local supervisord continues to respond to probes."""

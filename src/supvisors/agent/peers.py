@@ -36,6 +36,7 @@ from supvisors.core.protocol.outputs import (
     TableStreamOutput,
     WriteTableStream,
 )
+from supvisors.domain.notice import Notice
 from supvisors.journal.outbox import read_history
 
 #: Reasons for dropping a message that also occur in a healthy cluster, when agents restart or links
@@ -171,17 +172,19 @@ class PeerBus:
         self._dropped.update(self._bus.counts)
         self.engine.poll()
 
-    def host_warnings(self) -> Iterator[str]:
+    def host_warnings(self) -> Iterator[Notice]:
         """Yield the warnings about this host's connections that all hosts should show."""
         yield from self.engine.shared_warnings()
         if error := self._bus.snapshot_error:
-            yield (
+            yield Notice(
+                "snapshot_too_large",
                 f"the cluster cannot see or control the programs of {self._address}, because "
-                f"{error}. Hint: change or remove programs in that host's Supervisor "
-                "configuration, then restart its supervisord"
+                f"{error}",
+                "change or remove programs in that host's Supervisor configuration, then restart "
+                "its supervisord",
             )
 
-    def warnings(self, view: ClusterView) -> list[str]:
+    def warnings(self, view: ClusterView) -> list[Notice]:
         """Return the warnings about the connections to other hosts."""
         # The name of a host that is switched off on purpose need not resolve.
         absent = {each.address for each in view.absences if each.absent}
@@ -196,7 +199,12 @@ class PeerBus:
             *self.liveness.warnings(),
             *self.engine.warnings(),
             *(
-                f"{count} messages from {peer or 'an unknown sender'} were dropped: {reason}"
+                Notice(
+                    "messages_rejected",
+                    f"{count} messages from {peer or 'an unknown sender'} were dropped: {reason}",
+                    "run 'supervisorctl tail supvisors' on both hosts",
+                    peer,
+                )
                 for peer, reason, count in self._dropped
                 if reason not in _HARMLESS_DROP_REASONS and reason != VERSION_MISMATCH
             ),

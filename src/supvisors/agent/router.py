@@ -12,6 +12,7 @@ from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.bus import ResponseCallback
 from supvisors.core import ClusterView
 from supvisors.core.protocol.outputs import EventOutput
+from supvisors.domain.notice import Notice
 from supvisors.publisher.service import EventService
 
 
@@ -61,11 +62,11 @@ class Router:
         """Return the metrics of NATS mode, or None in the other topologies."""
         return None
 
-    def host_warnings(self) -> Sequence[str]:
+    def host_warnings(self) -> Sequence[Notice]:
         """Return the warnings about this host, which are shown on all hosts of the cluster."""
         return ()
 
-    def warnings(self) -> Sequence[str]:
+    def warnings(self) -> Sequence[Notice]:
         """Return a warning if this host cannot show the current state of the whole cluster."""
         return ()
 

@@ -16,6 +16,7 @@ from supvisors.config import ConfigError, Settings
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
+from supvisors.domain.notice import Notice
 from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
 from supvisors.rules.changes import changes
 from supvisors.rules.table import BYTES_MAX
@@ -188,7 +189,7 @@ class RulesSource:
 
     # --- warnings --------------------------------------------------------------------------
 
-    def file_warnings(self) -> Iterator[str]:
+    def file_warnings(self) -> Iterator[Notice]:
         """Yield a warning if the local rules files differ from the stored rules, which are used.
 
         Files that have not changed since `supvisors rules apply` cause no warning.
@@ -210,29 +211,32 @@ class RulesSource:
             return  # deleting the file is a valid way to use only the stored rules
         if self._file_digest[1] != stored.digest:
             file = " ".join(paths)
-            yield (
+            yield Notice(
+                "rules_file_not_applied",
                 f"the rules file {file} is not in use, and differs from the rules that the cluster "
-                "has stored. Hint: 'supvisors rules apply --dry-run' on "
-                f"{settings.local.name} shows the differences. If the file is outdated, delete it"
+                "has stored",
+                f"'supvisors rules apply --dry-run' on {settings.local.name} shows the "
+                "differences. If the file is outdated, delete it",
             )
 
-    def host_warnings(self) -> Iterator[str]:
+    def host_warnings(self) -> Iterator[Notice]:
         """Yield warnings if the active rules do not fit the cluster's current options or hosts.
 
         Only directors in NATS mode report unknown hosts, which are elsewhere a start-up error.
         """
         settings = self._settings()
         for problem in validate_rules(self._active(), settings, None).problems[:1]:
-            yield f"the active rules are invalid in this cluster: {problem}"
+            yield problem.notice("rules_invalid", "the active rules are invalid in this cluster")
         if settings.topology is not Topology.NATS or settings.is_member:
             return
         unknown = sorted(self._active().host_names.difference(self._host_names()))
         if unknown:
             more = f" and {len(unknown) - 10} more" if len(unknown) > 10 else ""
-            yield (
-                f"the rules name hosts that have not joined the cluster: {', '.join(unknown[:10])}"
-                f"{more}. Hint: start these hosts, or correct the names and run 'supvisors rules "
-                "apply FILE'"
+            yield Notice(
+                "rules_host_unknown",
+                "the rules name hosts that have not joined the cluster: "
+                f"{', '.join(unknown[:10])}{more}",
+                "start these hosts, or correct the names and run 'supvisors rules apply FILE'",
             )
 
 

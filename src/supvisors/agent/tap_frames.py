@@ -31,6 +31,7 @@ from supvisors.domain.model import (
     ProcessState,
     Timing,
 )
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ProgramReport
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
@@ -214,7 +215,8 @@ class DoneFrame(msgspec.Struct, tag="done"):
 class WarningsFrame(msgspec.Struct, tag="warnings"):
     """The plugin's current warnings, which replace the previous ones."""
 
-    warnings: tuple[str, ...]
+    #: A plugin of version 1.0, which runs until its supervisord restarts, sends only texts.
+    warnings: tuple[Notice | str, ...]
 
 
 class ReopenLogFrame(msgspec.Struct, tag="reopen_log"):

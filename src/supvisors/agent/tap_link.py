@@ -30,6 +30,7 @@ from supvisors.agent.tap_frames import (
     record_input,
 )
 from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.runtime.run_directory import locate
 from supvisors.system.log import Log
@@ -104,7 +105,7 @@ class TapLink:
         on_gone: Callable[[], None],
         is_exiting: Callable[[], bool] = lambda: False,
     ) -> None:
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[Notice, ...] = ()
         self.on_trigger: Callable[[str], None] = lambda _namespec: None
         self._path = path
         self._position = position
@@ -283,7 +284,10 @@ class TapLink:
             if self._handle is not None and self._next_call is None:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
-            self.warnings = command.warnings
+            self.warnings = tuple(
+                Notice("plugin", each) if isinstance(each, str) else each
+                for each in command.warnings
+            )
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
         elif isinstance(command, TriggerFrame):

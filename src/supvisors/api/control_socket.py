@@ -9,7 +9,9 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.api.results import WarningBody
 from supvisors.api.roles import Role
+from supvisors.domain.notice import Notice
 from supvisors.wire.dialect1 import escape_surrogates
 
 #: The fault code of a request that could not be delivered, and therefore had no effect.
@@ -86,6 +88,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     cluster_health: str = ""
     application_health: dict[str, str] = {}
     problems: list[dict[str, Any]] = []
+    warning_details: list[WarningBody] = []
     managed: tuple[str, ...] = ()
     copies: dict[str, Any] = {}
     application_copies: dict[str, Any] = {}
@@ -102,7 +105,7 @@ class SummaryUpdate(msgspec.Struct, frozen=True, tag="summary"):
 class HttpWarnings(msgspec.Struct, frozen=True, tag="warnings"):
     """The HTTP server's warnings, which `supvisors status` shows on every host."""
 
-    warnings: tuple[str, ...]
+    warnings: tuple[Notice, ...]
 
 
 class NatsMetrics(msgspec.Struct, frozen=True):

@@ -169,18 +169,29 @@ class ActionBody(TypedDict):
     params: dict[str, str | int | bool]
 
 
+class WarningBody(TypedDict):
+    """Identifies the text at the same position in `warnings`. The keys are those of a problem."""
+
+    id: str
+    code: str
+    subject: str
+
+
 class ClusterProblemBody(TypedDict):
     """The warnings that have one cause, such as a host that is down and its processes.
 
     `id` stays the same while the problem lasts. `subject` is `host:NAME`, `process:NAMESPEC`,
-    `application:NAME` or empty. `more` is the number of processes that are not listed.
+    `application:NAME` or empty. `more` is the number of processes that are not listed. `code` and
+    `hint` are those of the warning that explains the others.
     """
 
     id: str
     cause: str
+    code: str
     subject: str
     title: str
     reason: str
+    hint: str
     processes: list[AffectedProcessBody]
     more: int
     actions: list[ActionBody]
@@ -209,6 +220,7 @@ class StatusBody(TypedDict):
     application_health: dict[str, HealthLevelName]
     problems: list[ClusterProblemBody]
     application_copies: dict[str, CopyCountsBody]
+    warning_details: list[WarningBody]
     copies: dict[str, CopiesBody]
     now_ms: int
     cluster: NotRequired[ClusterBody]
@@ -238,6 +250,7 @@ class SummaryBody(TypedDict):
     cluster_health: HealthLevelName
     application_health: dict[str, HealthLevelName]
     problems: list[ClusterProblemBody]
+    warning_details: list[WarningBody]
 
 
 class AvailabilityPeriod(TypedDict):

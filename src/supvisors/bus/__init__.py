@@ -31,6 +31,7 @@ from supvisors.core.protocol.messages import (
     TableMessage,
 )
 from supvisors.core.protocol.records import Machine
+from supvisors.domain.notice import Notice
 
 
 class StoreError(Exception):
@@ -156,7 +157,7 @@ class Bus(Protocol):
         """The number of dropped messages, by peer ('' for an unknown sender) and reason."""
 
     @property
-    def version_errors(self) -> Mapping[str, str]:
+    def version_errors(self) -> Mapping[str, Notice]:
         """An error message for each peer whose latest message had an incompatible bus version."""
 
     @property

@@ -8,6 +8,7 @@ from typing import NamedTuple, Protocol
 from supvisors.bus import Bus
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
+from supvisors.domain.notice import Notice
 
 
 class EventStore(Protocol):
@@ -64,13 +65,13 @@ class Engine(Protocol):
     def table_stream(self, operation: TableStreamOutput) -> None:
         """Read or write the assignment table in JetStream. This is called only in NATS mode."""
 
-    def shared_warnings(self) -> Sequence[str]:
+    def shared_warnings(self) -> Sequence[Notice]:
         """Return the warnings about this host that are shown on all hosts."""
 
-    def warnings(self) -> Sequence[str]:
+    def warnings(self) -> Sequence[Notice]:
         """Return the warnings that are shown only on this host."""
 
-    def peer_warnings(self) -> Mapping[str, str]:
+    def peer_warnings(self) -> Mapping[str, Notice]:
         """Return, by address, why a peer cannot be connected to, if the engine knows."""
 
     def notes(self) -> Sequence[str]:

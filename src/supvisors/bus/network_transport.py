@@ -39,6 +39,7 @@ from supvisors.core.protocol.messages import (
     NameResponse,
     TableMessage,
 )
+from supvisors.domain.notice import Notice
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 
@@ -97,7 +98,7 @@ class NetworkTransport(ABC):
         return self._session.counts
 
     @property
-    def version_errors(self) -> Mapping[str, str]:
+    def version_errors(self) -> Mapping[str, Notice]:
         """An error message for each peer whose latest message had an incompatible bus version."""
         return self._session.version_errors
 
@@ -283,7 +284,7 @@ class NetworkTransport(ABC):
         if total != 10 ** (len(str(total)) - 1):
             return
         if reason == VERSION_MISMATCH:
-            self._log.write("warn", self.version_errors[peer], [("total", total)])
+            self._log.write("warn", str(self.version_errors[peer]), [("total", total)])
         else:
             facts = [("peer", peer or "unknown"), ("why", reason), ("total", total)]
             self._log.write("info", "message from another host dropped", facts)

@@ -78,6 +78,7 @@ from supvisors.core.protocol.messages import (
     TableMessage,
 )
 from supvisors.core.protocol.records import DesiredState
+from supvisors.domain.notice import Notice
 
 #: Stands for any sender that is not a known peer.
 UNKNOWN = ""
@@ -140,7 +141,7 @@ class BusSession:
         self._request_number = 0
         self._requests: dict[int, tuple[str, ResponseCallback]] = {}
         self._counts: dict[tuple[str, str], int] = {}
-        self._version_errors: dict[str, str] = {}
+        self._version_errors: dict[str, Notice] = {}
         #: Why this host's own snapshot was invalid when a peer last requested it, or ''.
         self.snapshot_error = ""
 
@@ -152,7 +153,7 @@ class BusSession:
         return MappingProxyType(self._counts)
 
     @property
-    def version_errors(self) -> Mapping[str, str]:
+    def version_errors(self) -> Mapping[str, Notice]:
         """An error message for each peer whose latest message had an incompatible bus version."""
         return MappingProxyType(self._version_errors)
 
@@ -160,11 +161,13 @@ class BusSession:
         """Count a message from a known peer that could not be decoded."""
         if isinstance(error, BusVersionError):
             outdated = peer if error.version < self.codec.version else self.address
-            self._version_errors[peer] = (
+            self._version_errors[peer] = Notice(
+                "bus_version_differs",
                 f"messages from {peer} are rejected because it uses bus version {error.version} "
-                f"and {self.address} uses bus version {self.codec.version}. Hint: install the same "
-                f"Supvisors version on all hosts ({outdated} has the older one), then run "
-                "'supervisorctl restart supvisors' on each upgraded host"
+                f"and {self.address} uses bus version {self.codec.version}",
+                f"install the same Supvisors version on all hosts ({outdated} has the older one), "
+                "then run 'supervisorctl restart supvisors' on each upgraded host",
+                peer,
             )
         self.drop(peer, error.reason)
 

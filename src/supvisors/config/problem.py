@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from supvisors.base.plain_text import printable
+from supvisors.domain.notice import Notice, as_hint
 
 SECTION = "supvisors"
 #: The section that loads the plugin. Its other options are read as if they were in `SECTION`.
@@ -38,12 +39,21 @@ class ConfigProblem:
     is_note: bool = field(default=False, kw_only=True)
 
     def __str__(self) -> str:
+        return printable(" ".join(f"{self.title}. {self.hint}.".split()))
+
+    @property
+    def title(self) -> str:
+        """The location and the description, without the hint."""
         location = self.file + (f":{self.line}" if self.line else "")
         section = f"[{self.section}]" if self.section else ""
         option = f"{self.option} = {self.value!r}" if self.value else self.option
         subject = " ".join(filter(None, (section, option)))
-        text = f"{': '.join(filter(None, (location, subject, self.problem)))}. {self.hint}."
+        text = ": ".join(filter(None, (location, subject, self.problem)))
         return printable(" ".join(text.split()))
+
+    def notice(self, code: str, effect: str) -> Notice:
+        """Return a warning that gives this problem as the cause of `effect`."""
+        return Notice(code, f"{effect}: {self.title}", as_hint(self.hint), self.option)
 
 
 class ConfigError(Exception):

@@ -1,4 +1,4 @@
-"""The structured form of a warning: its cause, its subject, its effect and the commands that help.
+"""A diagnosis: its warning, its cause, its subject, its effect and the commands that help.
 
 The diagnoses of hosts and processes produce findings. `core/explain/health.py` derives the health
 status and the grouped problems from them, so neither depends on the text of a warning.
@@ -10,6 +10,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from supvisors.domain.model import HealthLevel
+from supvisors.domain.notice import Notice
 
 
 class ProblemCause(StrEnum):
@@ -46,7 +47,7 @@ class Finding(NamedTuple):
     """One fact that an operator should know about the cluster, a host or a process.
 
     Attributes:
-        warning: its text among the warnings, or '' if it needs none, as for a finished move.
+        warning: its entry among the warnings, or None if it needs none, as for a finished move.
         subject: "host:NAME", "process:NAMESPEC", "application:NAME", or '' for the cluster.
         title: a short statement, such as "alpha is down".
         reason: the cause, without a hint. It refers to a process as "it", not by its name.
@@ -60,7 +61,7 @@ class Finding(NamedTuple):
         blocked_by: the namespec of the process whose failure keeps this one down, or ''.
     """
 
-    warning: str
+    warning: Notice | None
     cause: ProblemCause = ProblemCause.OTHER
     subject: str = ""
     title: str = ""

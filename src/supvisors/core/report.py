@@ -345,7 +345,7 @@ class SelfReport:
             tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
             (
-                *(each.warning for each in findings if each.warning),
+                *(each.warning.about(each.subject) for each in findings if each.warning),
                 *(() if is_member else self._orchestrator.slots.unknown_label_warnings()),
                 *(() if is_member else requirements.unknown_entry_warnings()),
             ),
@@ -360,7 +360,7 @@ class SelfReport:
             quorum=self._coordinator.quorum.size,
             voters=tuple(a.name for a in self._addresses.of(self._coordinator.quorum.voters)),
             needs_recovery=self._coordinator.needs_recovery,
-            why_no_master=why_no_master(self._coordinator) if master is None else "",
+            why_no_master=str(why_no_master(self._coordinator)) if master is None else "",
             directors=self._directors.names,
             lease=self.lease(),
             labelled=self._orchestrator.slots.labelled,

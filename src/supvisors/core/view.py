@@ -21,6 +21,7 @@ from supvisors.domain.model import (
     SupvisorsStatus,
     Transition,
 )
+from supvisors.domain.notice import Notice
 
 IntentState = Literal["auto", "started", "stopped", "disabled", "drained"]
 #: The intents that keep a process from starting.
@@ -126,7 +127,7 @@ class ClusterView:
             order.
         conflicts: the namespecs of the processes that run on more hosts than their rule allows.
         dropped: the number of dropped messages for each sender that is being ignored.
-        warnings: messages about problems that an operator should check.
+        notices: the warnings about problems that an operator should check.
         fences: all known fence records, sorted by address.
         epoch: the epoch of this agent's vote, or 0 before its first vote.
         local: this agent's address.
@@ -144,7 +145,7 @@ class ClusterView:
         lease: the master lease, if this host is a director in NATS mode and has seen one.
         is_partial: the statuses include last known ones, but `infos` covers only this host.
         health: the health of each process on each host, unless it is NONE; sorted by process.
-        findings: the structured form of the warnings about hosts and processes, and related facts.
+        findings: the diagnoses of hosts and processes.
         heartbeats_ms: the remote and the local time of each host's last heartbeat, in POSIX ms.
             Those in `addresses` are as old as the last publication.
         is_current: this agent has a master and that master's table.
@@ -159,7 +160,7 @@ class ClusterView:
     infos: tuple[ProcessOnAddress, ...]
     conflicts: tuple[str, ...]
     dropped: tuple[tuple[str, int], ...]
-    warnings: tuple[str, ...] = ()
+    notices: tuple[Notice, ...] = ()
     fences: tuple[Fence, ...] = ()
     epoch: int = 0
     local: str = ""
@@ -183,6 +184,11 @@ class ClusterView:
     heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     is_current: bool = False
     running: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The texts of `notices`."""
+        return tuple(map(str, self.notices))
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,6 +20,7 @@ from typing import Final
 
 import msgspec
 
+from supvisors.domain.notice import Notice
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
 from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry
@@ -230,19 +231,23 @@ class Journal:
                     size += os.lstat(os.path.join(self.directory, name)).st_size
         return size
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""
         found = self._pages.warnings()
         if self._error_text:
             found.append(
-                f"the event journal in {self.directory} cannot be written ({self._error_text}). "
-                "Hint: free some disk space, or make the directory writable; the agent keeps "
-                "retrying"
+                Notice(
+                    "journal_not_written",
+                    f"the event journal in {self.directory} cannot be written ({self._error_text})",
+                    "free some disk space, or make the directory writable; the agent keeps "
+                    "retrying",
+                )
             )
         if self.lost_count:
-            found.append(
+            title = (
                 f"{self.lost_count} events are missing from the event journal in {self.directory}"
             )
+            found.append(Notice("journal_incomplete", title))
         return found
 
     def close(self) -> None:

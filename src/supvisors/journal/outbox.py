@@ -21,6 +21,7 @@ from supvisors.bus import ReplaySource, StoreError
 from supvisors.bus.engine import EventStore
 from supvisors.bus.recent import RECENT_S
 from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
+from supvisors.domain.notice import Notice
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import BOOT_BYTES
@@ -101,26 +102,28 @@ class EventOutbox:
         """The number of events that were deleted from the journal before they reached NATS."""
         return self._lost_count
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""
         return list(filter(None, (self._backlog_warning(), self._loss_warning())))
 
-    def _backlog_warning(self) -> str:
+    def _backlog_warning(self) -> Notice | None:
         if not self._error_text or time.monotonic() < self._error_since_s + WARN_AFTER_S:
-            return ""
-        return (
+            return None
+        return Notice(
+            "nats_events_delayed",
             f"{self.behind} events of this host are not yet stored in the NATS event stream "
             f"({self._error_text}); clients still receive live events, and the backlog is sent "
-            "when the servers accept it"
+            "when the servers accept it",
         )
 
-    def _loss_warning(self) -> str:
+    def _loss_warning(self) -> Notice | None:
         if time.monotonic() >= self._lost_warning_until_s:
-            return ""
-        return (
+            return None
+        return Notice(
+            "nats_events_lost",
             f"the NATS event stream is missing {self._lost_count} events of this host, which are "
-            "no longer in the host's event journal either. Hint: raise journal_max_mb or "
-            "journal_max_days to keep events for longer"
+            "no longer in the host's event journal either",
+            "raise journal_max_mb or journal_max_days to keep events for longer",
         )
 
     def close(self) -> None:
@@ -148,7 +151,7 @@ class EventOutbox:
                     self._error_since_s = time.monotonic()
                 self._error_text = str(error) or "the journal does not respond"
                 if not self._is_logged and (why := self._backlog_warning()):
-                    self._log.write("warn", why)
+                    self._log.write("warn", str(why))
                     self._is_logged = True
                 confirmed_boots.clear()
                 await asyncio.sleep(RETRY_S)
@@ -186,7 +189,7 @@ class EventOutbox:
         if (count := number - self._stored.get(boot, 0)) > 0:
             self._lost_count += count
             self._lost_warning_until_s = time.monotonic() + RECENT_S
-            self._log.write("warn", self._loss_warning())
+            self._log.write("warn", str(self._loss_warning()))
             self._mark_stored(boot, number)
 
     async def _read_journal(self, boot: str, after: int) -> Sequence[PublishedEvent]:

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
+from supvisors.domain.notice import Notice
 from supvisors.journal.database import JournalRow
 from supvisors.journal.records import CorruptJournalError, JournalReader
 from supvisors.system.log import Log
@@ -137,14 +138,11 @@ class PageReader:
         """Queue a request. Its `respond` callback is called later in the event loop."""
         self._requests.put(request)
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""
         error_text = self._error_text
-        return (
-            [f"the event journal in {self._directory} cannot be read: {error_text}"]
-            if error_text
-            else []
-        )
+        title = f"the event journal in {self._directory} cannot be read: {error_text}"
+        return [Notice("journal_not_read", title, "check the disk")] if error_text else []
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:

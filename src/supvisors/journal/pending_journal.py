@@ -8,6 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
+from supvisors.domain.notice import Notice
 from supvisors.journal import write_buffer
 from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
 from supvisors.journal.pages import Deliver, reraise
@@ -91,17 +92,21 @@ class PendingJournal:
         if self._seen.advance(source) and self._has_capacity():
             self._buffer.append(_Buffered(source))
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return why the journal is not open, and how many events it will lack."""
         found = [
-            f"the event journal in {self.directory} cannot be opened ({self._error}), so events "
-            "cannot be replayed. Hint: free some disk space, or make the directory writable; the "
-            "agent keeps retrying"
+            Notice(
+                "journal_not_opened",
+                f"the event journal in {self.directory} cannot be opened ({self._error}), so "
+                "events cannot be replayed",
+                "free some disk space, or make the directory writable; the agent keeps retrying",
+            )
         ]
         if self.lost_count:
-            found.append(
+            title = (
                 f"{self.lost_count} events are missing from the event journal in {self.directory}"
             )
+            found.append(Notice("journal_incomplete", title))
         return found
 
     def close(self) -> None:

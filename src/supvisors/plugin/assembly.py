@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import platform
 import socket
-from dataclasses import replace
+from dataclasses import asdict, replace
 from typing import Any
 
 from supervisor import events
@@ -140,11 +140,11 @@ class Assembly:
         self._directory.open(listener, socket_map)
 
     def _why_absent(self) -> str:
-        return self._directory.problem or self._program.why_absent()
+        return str(self._directory.problem or self._program.why_absent())
 
-    def _warnings(self) -> list[str]:
+    def _warnings(self) -> list[dict[str, str]]:
         problems = (self._directory.problem, self._pid_table.problem, self.runs.files.problem)
-        return [problem for problem in problems if problem]
+        return [asdict(problem) for problem in problems if problem]
 
     def _forward_log_reopening(self) -> None:
         """Make the agent reopen its log whenever supervisord does.

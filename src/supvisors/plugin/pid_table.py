@@ -10,6 +10,7 @@ import os
 import secrets
 from collections.abc import Callable
 
+from supvisors.domain.notice import Notice
 from supvisors.plugin.guard import Guard
 from supvisors.runtime import pid_table_files, run_directory
 from supvisors.runtime.instance import OWNER_NAME, Instance
@@ -22,11 +23,11 @@ class PidTable:
     The same instance is used across reloads. No method raises `OSError`.
 
     Attributes:
-        problem: why the table cannot be written and how to fix that; '' if it is up to date.
+        problem: why the table cannot be written and how to fix that; None if it is up to date.
     """
 
     def __init__(self, guard: Guard) -> None:
-        self.problem = ""
+        self.problem: Notice | None = None
         self._guard = guard
         self._directory = ""
         self._instance: Instance | None = None
@@ -128,18 +129,19 @@ class PidTable:
             if directory != self._directory:
                 pid_table_files.remove(self._directory)
             self._directory = directory
-            self.problem = ""
+            self.problem = None
             return
         self._file.path = self.path
         is_new = not self.problem
         causes = "; ".join(f"{parent}: {cause}" for parent, cause in errors.items())
-        self.problem = (
+        self.problem = Notice(
+            "pid_table_not_written",
             f"cannot write the PID table ({causes}), which lists the running programs. Without it, "
-            "programs would run twice if supervisord were killed and started again. Make one of "
-            "these directories writable for supervisord, which keeps retrying"
+            "programs would run twice if supervisord were killed and started again",
+            "make one of these directories writable for supervisord, which keeps retrying",
         )
         if is_new:
-            self._guard.log("error", self.problem)
+            self._guard.log("error", str(self.problem))
 
     def _write_to(self, directory: str) -> None:
         assert self._instance is not None

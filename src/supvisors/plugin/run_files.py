@@ -25,6 +25,7 @@ from dataclasses import replace
 from typing import Any, Final, NoReturn, TypeVar
 
 from supvisors.base.files import read_whole
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.plugin.guard import Guard
 from supvisors.runtime.run_json import instructions_from_json, report_to_json, run_from_json
@@ -52,11 +53,11 @@ class RunFiles:
     """Reads and writes the plugin's files in `state_dir`. An invalid file counts as empty.
 
     Attributes:
-        problem: why the stopped programs cannot be saved and how to fix that, or ''.
+        problem: why the stopped programs cannot be saved and how to fix that, or None.
     """
 
     def __init__(self, guard: Guard) -> None:
-        self.problem = ""
+        self.problem: Notice | None = None
         self._guard = guard
         self._options: Any = None
         self._directory = ""
@@ -161,15 +162,17 @@ class RunFiles:
 
     def _note_result(self, code: int) -> None:
         if not code:
-            self.problem = ""
+            self.problem = None
             return
-        problem = (
+        problem = Notice(
+            "runs_not_written",
             f"cannot write {self._writer_path} ({os.strerror(code)}), so local stops and the ends "
-            "of runs may be forgotten when supervisord restarts. Hint: make sure that the disk is "
-            "not full and that the agent's user can write to this directory"
+            "of runs may be forgotten when supervisord restarts",
+            "make sure that the disk is not full and that the agent's user can write to this "
+            "directory",
         )
         if problem != self.problem:
-            self._guard.log("error", problem)
+            self._guard.log("error", str(problem))
         self.problem = problem
         self._saved_stops = None  # the next successful write also clears the problem
         self._next_write_s = time.monotonic() + RETRY_S

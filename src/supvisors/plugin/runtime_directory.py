@@ -12,6 +12,7 @@ import os
 from collections.abc import Callable
 from typing import Any
 
+from supvisors.domain.notice import Notice
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.server import TapListener
 from supvisors.runtime import run_directory
@@ -24,11 +25,11 @@ class RuntimeDirectory:
         agent_uid: returns the user that the agent runs as.
 
     Attributes:
-        problem: why the socket cannot be created and how to fix that; '' if it exists.
+        problem: why the socket cannot be created and how to fix that; None if it exists.
     """
 
     def __init__(self, guard: Guard, agent_uid: Callable[[], int]) -> None:
-        self.problem = ""
+        self.problem: Notice | None = None
         self._guard = guard
         self._agent_uid = agent_uid
         self._listener: TapListener | None = None
@@ -40,7 +41,7 @@ class RuntimeDirectory:
         """Create the directory and the socket after a start or a reload."""
         self._listener = listener
         self._socket_map = socket_map
-        self.problem = ""
+        self.problem = None
         self._listen(listener)
 
     def repair(self) -> None:
@@ -76,16 +77,17 @@ class RuntimeDirectory:
             listener.open(self._socket_map, self._agent_uid())
         except OSError as error:
             is_new = not self.problem
-            self.problem = (
+            self.problem = Notice(
+                "agent_socket_missing",
                 f"cannot create the agent's socket in {listener.directory} ({error.strerror}), so "
-                f"no new agent can connect. Hint: make {os.path.dirname(listener.directory)} "
-                "writable for supervisord, which keeps retrying, or restart supervisord with "
-                "another TMPDIR"
+                "no new agent can connect",
+                f"make {os.path.dirname(listener.directory)} writable for supervisord, which keeps "
+                "retrying, or restart supervisord with another TMPDIR",
             )
             if is_new:
-                self._guard.log("error", self.problem)
+                self._guard.log("error", str(self.problem))
             return False
-        self.problem = ""
+        self.problem = None
         return True
 
     def _read_cursor(self) -> None:

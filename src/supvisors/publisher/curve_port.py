@@ -21,6 +21,7 @@ from typing import Any, Final
 
 import zmq
 
+from supvisors.domain.notice import Notice
 from supvisors.publisher.client_auth import ClientAuth
 from supvisors.publisher.connections import Connections
 from supvisors.publisher.port import (
@@ -103,8 +104,8 @@ class CurvePort:
         """The number of disconnected clients, by reason. The caller may clear it."""
         return self._connections.disconnect_counts
 
-    def capacity_warning(self) -> str:
-        """Return a warning if the connection limit is nearly reached, and '' otherwise."""
+    def capacity_warning(self) -> Notice | None:
+        """Return a warning if the connection limit is nearly reached."""
         return connection_limit_warning(self._connections.owners(), *self._endpoint)
 
     # --- output ----------------------------------------------------------------------------

@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, Protocol
 
+from supvisors.domain.notice import Notice
 from supvisors.publisher.registrations import LIVE_TOPICS, Registrations
 from supvisors.publisher.zmtp import GREETING_START, Decoder, ProtocolError, Violation, frame_header
 from supvisors.system.connection_inspector import ConnectionInspector, surplus
@@ -89,8 +90,8 @@ class EventPort(Protocol):
     def filenos(self) -> tuple[int, ...]:
         """Return the descriptors that become readable when `poll` and `drain` are due."""
 
-    def capacity_warning(self) -> str:
-        """Return a warning if the connection limit is nearly reached, and '' otherwise."""
+    def capacity_warning(self) -> Notice | None:
+        """Return a warning if the connection limit is nearly reached."""
 
     def has_clients(self) -> bool:
         """Return whether any client has a subscription."""
@@ -127,19 +128,22 @@ class EventPort(Protocol):
         """Stop listening. Queued messages are still sent, for at most `LINGER_MS`."""
 
 
-def connection_limit_warning(owners: Sequence[str], host: str, port: int) -> str:
-    """Return a warning if a port is near its connection limit, naming the top user; else ''.
+def connection_limit_warning(owners: Sequence[str], host: str, port: int) -> Notice | None:
+    """Return a warning if a port is near its connection limit, naming the top user.
 
     Args:
         owners: the user or host of each connection.
     """
     if len(owners) < FULL * CONNECTIONS_MAX:
-        return ""
+        return None
     owner, most = Counter(owners).most_common(1)[0]
-    return (
+    return Notice(
+        "event_port_full",
         f"{len(owners)} of {CONNECTIONS_MAX} client connections to {host}:{port} are in use, "
         f"{most} of them by {owner}. When the limit is reached, the agent closes one connection of "
-        f"the user or host that has the most. 'ss -tnp sport = :{port}' shows the programs"
+        "the user or host that has the most",
+        f"'ss -tnp sport = :{port}' shows the programs",
+        host,
     )
 
 
@@ -200,7 +204,7 @@ class Port:
     def filenos(self) -> tuple[int, ...]:
         return (self._epoll.fileno(),)
 
-    def capacity_warning(self) -> str:
+    def capacity_warning(self) -> Notice | None:
         return connection_limit_warning(
             [each.owner for each in self._connections.values()], *self._endpoint
         )

@@ -24,6 +24,7 @@ from supvisors.domain.model import (
     ProcessFacts,
     ProcessStatus,
 )
+from supvisors.domain.notice import Notice
 from supvisors.journal import Journal, PageRead
 from supvisors.publisher.port import ClientRequest, EventPort
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
@@ -308,7 +309,7 @@ class Publisher:
             port.disconnect_counts.clear()
         return counts
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""
         return [warning for port in self.ports if (warning := port.capacity_warning())]
 

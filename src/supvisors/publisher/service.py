@@ -22,6 +22,7 @@ from supvisors.core.protocol.outputs import (
     PublishRemoval,
 )
 from supvisors.domain.model import AddressState, AddressStatus
+from supvisors.domain.notice import Notice
 from supvisors.journal import Journal, PageRead
 from supvisors.journal.availability import Availability
 from supvisors.journal.pending_journal import PendingJournal
@@ -272,13 +273,17 @@ class EventService:
             return None
         return journal.size_bytes(), journal.last, journal.lost_count
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""
         journal = self._journal or self._pending
         found = journal.warnings() if journal is not None else []
         disconnects = (
-            f"{count} event client connections were closed: {why}; 'ss -tnp' shows the programs "
-            "that connect to event_port"
+            Notice(
+                "event_clients_closed",
+                f"{count} event client connections were closed: {why}",
+                "'ss -tnp' shows the programs that connect to event_port",
+                why,
+            )
             for why, (count, _) in sorted(self._recent_disconnects.items())
         )
         closed = (warning for retry in self._port_retries for warning in retry.warnings)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import threading
 from typing import Final, Generic
 
+from supvisors.domain.notice import Notice
 from supvisors.storage.record_file import Record, RecordKind, StateError, StateFile
 from supvisors.system.log import Log
 
@@ -38,7 +39,7 @@ class BackgroundSaver(Generic[Record]):
         )
         self._kind: RecordKind[Record] = kind
         self._log = log
-        self._warning = ""
+        self._warning: Notice | None = None
         self._changed = threading.Condition()
         self._pending: tuple[Record, ...] | None = None
         #: the records of the last write, if that write failed
@@ -114,14 +115,18 @@ class BackgroundSaver(Generic[Record]):
             facts = [("file", self._kind.file_name)]
             self._log.write("error", "the agent is exiting with changes that are not saved", facts)
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return a warning if the disk hangs, or if the file could not be read or written."""
         with self._changed:
             if self._is_hanging and self._file is not None:
                 return [
-                    f"The disk of {self._file.directory} does not respond. Hint: check the disk; "
-                    f"until the disk recovers, changes to {self._kind.name} are lost if the agent "
-                    "restarts."
+                    Notice(
+                        "disk_not_responding",
+                        f"The disk of {self._file.directory} does not respond",
+                        f"check the disk; until the disk recovers, changes to {self._kind.name} "
+                        "are lost if the agent restarts",
+                        self._kind.name,
+                    )
                 ]
             return [self._warning] if self._warning else []
 
@@ -140,7 +145,7 @@ class BackgroundSaver(Generic[Record]):
             failed = None
             try:
                 file.save(records)
-                self._warning = ""
+                self._warning = None
             except StateError as error:
                 failed = records
                 self._report_error(error)
@@ -158,7 +163,7 @@ class BackgroundSaver(Generic[Record]):
                 self._log.write("info", "state saved on retry", [("file", self._kind.file_name)])
 
     def _report_error(self, error: StateError) -> None:
-        is_new = str(error) != self._warning
-        self._warning = str(error)
+        is_new = error.notice != self._warning
+        self._warning = error.notice
         if is_new:
             self._log.write("error", "state", [("why", error)])

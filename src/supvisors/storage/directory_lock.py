@@ -13,6 +13,7 @@ import os
 import threading
 from typing import Final
 
+from supvisors.domain.notice import Notice, as_hint
 from supvisors.runtime.instance import OWNER_NAME, Instance, owner_of
 from supvisors.runtime.state_dir import SEPARATE_DIRECTORIES, other_owner
 from supvisors.system.atomic_file import PRIVATE_FILE, write_file
@@ -46,7 +47,7 @@ class StateDirLock:
         self._path = os.path.join(directory, LOCK_NAME)
         self._fd: int | None = None
         self._thread: threading.Thread | None = None
-        self._warnings: tuple[str, ...] = ()
+        self._warnings: tuple[Notice, ...] = ()
 
     def acquire(self) -> None:
         """Lock the directory and record its owner, unless that has been done.
@@ -71,7 +72,8 @@ class StateDirLock:
         try:
             self.acquire()
         except StateDirInUseError as error:
-            self._warnings = (f"state_dir {self._directory}: {error}",)
+            title = f"state_dir {self._directory}: {error.problem}"
+            self._warnings = (Notice("state_dir_in_use", title, as_hint(error.fix)),)
         else:
             self._warnings = ()
 
@@ -81,7 +83,7 @@ class StateDirLock:
             self._thread = threading.Thread(target=self.refresh, name="state_dir lock", daemon=True)
             self._thread.start()
 
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Notice, ...]:
         """Return a warning if the last check found that another agent uses the directory."""
         return self._warnings
 

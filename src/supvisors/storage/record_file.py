@@ -24,6 +24,7 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.model import AlarmStatus
+from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
@@ -74,6 +75,8 @@ class StateError(Exception):
     def __init__(self, file: str, problem: str, hint: str) -> None:
         super().__init__(" ".join(f"{file}: {problem}. {hint}.".split()))
         self.file = file
+        title = " ".join(f"{file}: {problem}".split())
+        self.notice = Notice("state_file_error", title, as_hint(hint), file)
 
 
 @dataclass(frozen=True, slots=True)

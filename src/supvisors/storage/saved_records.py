@@ -28,6 +28,7 @@ from supvisors.core.protocol.records import (
     DirectorRecord,
     RulesRecord,
 )
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import (
@@ -180,7 +181,7 @@ class SavedRecords:
         """Save the programs' desired state in the background, for the plugin's next start."""
         self._instructions.save((instructions,), waits=False)
 
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Notice, ...]:
         """Return the warnings about files that cannot be read or written."""
         return tuple(
             line

@@ -23,6 +23,7 @@ from supvisors.base.files import read_whole
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.messages import Batch, SavedTable
 from supvisors.core.protocol.records import Key, TableRecord, apply_records
+from supvisors.domain.notice import Notice
 from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 from supvisors.system.log import Log
@@ -138,8 +139,8 @@ class TableWriter:
         self._done = done
         self._queue: queue.SimpleQueue[SavedTable] = queue.SimpleQueue()
         self._writing_s: float | None = None
-        self._failure = ""
-        self._damage = ""
+        self._failure: Notice | None = None
+        self._damage: Notice | None = None
         self._damaged_s = 0.0
         threading.Thread(target=self._run, name="table", daemon=True).start()
 
@@ -154,9 +155,11 @@ class TableWriter:
             self._file.set_aside()
         except OSError:
             outcome = "is ignored"
-        self._damage = (
+        self._damage = Notice(
+            "table_damaged",
             f"{self._file.path} is damaged ({cause}) and {outcome}. The assignment table is "
-            "fetched again from the other hosts, if there are any. Hint: check the disk"
+            "fetched again from the other hosts, if there are any",
+            "check the disk",
         )
         self._damaged_s = time.monotonic()
         self._log.write("error", "state", [("why", self._damage)])
@@ -167,29 +170,35 @@ class TableWriter:
         self._writing_s = time.monotonic()
         self._queue.put(saved)
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return warnings about a failed write, a slow write or a recently damaged file."""
         now_s = time.monotonic()
         writing_s = self._writing_s
-        found = [self._failure, self._damage if now_s < self._damaged_s + NOTICE_S else ""]
+        found = [self._failure, self._damage if now_s < self._damaged_s + NOTICE_S else None]
         if writing_s is not None and now_s > writing_s + SLOW_S:
             found.append(
-                f"the disk has not finished writing {self._file.path}, so this host cannot store "
-                "new assignments. Hint: check the disk"
+                Notice(
+                    "table_write_slow",
+                    f"the disk has not finished writing {self._file.path}, so this host cannot "
+                    "store new assignments",
+                    "check the disk",
+                )
             )
         return list(filter(None, found))
 
     def _run(self) -> None:
         while True:
             saved = self._queue.get()
-            failure = ""
+            failure = None
             try:
                 self._file.write(saved)
             except OSError as error:
-                failure = (
+                failure = Notice(
+                    "table_not_written",
                     f"{self._file.path} cannot be written ({error.strerror}), so this host cannot "
-                    "store new assignments. Hint: make sure that the disk is not full and that the "
-                    "agent's user can write to this directory"
+                    "store new assignments",
+                    "make sure that the disk is not full and that the agent's user can write to "
+                    "this directory",
                 )
             if failure and failure != self._failure:
                 self._log.write("error", "state", [("why", failure)])

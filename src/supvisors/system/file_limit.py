@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from supvisors.config import ConfigProblem, Where
+from supvisors.domain.notice import Notice
 
 #: A warning is shown when this fraction of the limit is in use.
 FULL: Final = 0.8
@@ -72,15 +73,19 @@ def open_files() -> Sequence[int]:
         return range(resource.getrlimit(resource.RLIMIT_NOFILE)[0])
 
 
-def near_limits() -> list[str]:
+def near_limits() -> list[Notice]:
     """Return a warning if the agent has nearly run out of descriptors for connecting to peers."""
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     count = open_count()
     if limit == resource.RLIM_INFINITY or count < FULL * limit:
         return []
     return [
-        f"the agent has {count} of {limit} allowed files open, and each additional host needs "
-        "about eight. Hint: raise minfds in [supervisord], and restart supervisord"
+        Notice(
+            "open_files_low",
+            f"the agent has {count} of {limit} allowed files open, and each additional host needs "
+            "about eight",
+            "raise minfds in [supervisord], and restart supervisord",
+        )
     ]
 
 

@@ -20,6 +20,7 @@ from io import TextIOWrapper
 from typing import Final
 
 from supvisors.base.plain_text import json_text, printable
+from supvisors.domain.notice import Notice
 
 LEVELS = {
     "critical": logging.CRITICAL,
@@ -86,13 +87,16 @@ class Log:
         if self._file is not None:
             self._file.recover()
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return why the file cannot be written, if that is so."""
         if self._file is None or (error := self._file.error) is None:
             return []
         return [
-            f"the log file {self._file.baseFilename} cannot be written ({error.strerror}). Hint: "
-            "free some disk space, or make the file writable; the agent keeps retrying"
+            Notice(
+                "log_not_written",
+                f"the log file {self._file.baseFilename} cannot be written ({error.strerror})",
+                "free some disk space, or make the file writable; the agent keeps retrying",
+            )
         ]
 
     def set_level(self, level: str) -> None:

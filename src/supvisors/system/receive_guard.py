@@ -30,6 +30,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from supvisors.domain.notice import Notice
 from supvisors.system.connection_inspector import ConnectionInspector, surplus
 
 _MIB: Final = 1024 * 1024
@@ -200,12 +201,17 @@ class ReceiveGuard:
             os.close(fd)
         self._inspector.close()
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return one message for each port on which a sender was recently disconnected."""
         since_s = time.monotonic() - WARNING_S
         return [
-            f"{count} connections on {name} were closed because {why}; the latest sender was "
-            f"{sender}. Hint: stop that program ('ss -tnp' shows it), or remove its key"
+            Notice(
+                "connections_closed",
+                f"{count} connections on {name} were closed because {why}; the latest sender was "
+                f"{sender}",
+                "stop that program ('ss -tnp' shows it), or remove its key",
+                name,
+            )
             for (name, why), (count, sender, last_s) in sorted(self._disconnections.copy().items())
             if last_s > since_s
         ]

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final, TypeVar
 
 from supvisors.config import ConfigError
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 
 #: The delay after the first failure. It doubles after each further one, up to the maximum.
@@ -23,13 +24,13 @@ class Retry:
         effect: what does not work until the step succeeds; the warning starts with it.
 
     Attributes:
-        warnings: one line while the step is failing, otherwise empty.
+        warnings: the causes while the step is failing, otherwise empty.
     """
 
     def __init__(self, effect: str, log: Log) -> None:
         self._effect = effect
         self._log = log
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[Notice, ...] = ()
 
     async def run(self, step: Callable[[], T]) -> T:
         """Call `step` until it no longer raises `ConfigError`, and return its result."""
@@ -38,7 +39,8 @@ class Retry:
             try:
                 result = step()
             except ConfigError as error:
-                warnings = (f"{self._effect} (retrying automatically): {error}",)
+                effect = f"{self._effect} (retrying automatically)"
+                warnings = tuple(each.notice("not_listening", effect) for each in error.problems)
                 if warnings != self.warnings:
                     self._log.write("warn", f"{self._effect}, retrying", [("why", error)])
                 self.warnings = warnings

@@ -22,6 +22,7 @@ from supvisors.api.control_socket import (
     SummaryUpdate,
 )
 from supvisors.api.roles import Role
+from supvisors.domain.notice import Notice
 from supvisors.runtime.run_directory import locate
 from supvisors.system.log import Log
 from supvisors.web.problems import NO_ANSWER, HttpError
@@ -63,7 +64,7 @@ class AgentLink:
         self._writer: asyncio.StreamWriter | None = None
         self._ids = itertools.count(1)
         self._calls: dict[int, asyncio.Future[ControlResponse]] = {}
-        self._warnings: tuple[str, ...] = ()
+        self._warnings: tuple[Notice, ...] = ()
 
     async def run(self) -> None:
         """Maintain the connection until the task is cancelled."""
@@ -125,7 +126,7 @@ class AgentLink:
             number, response = self._calls.popitem()
             response.set_result(_no_response(number))
 
-    def warn(self, warnings: tuple[str, ...]) -> None:
+    def warn(self, warnings: tuple[Notice, ...]) -> None:
         """Replace the HTTP server's warnings in `supvisors status`."""
         if warnings != self._warnings and self._writer is not None:
             self._warnings = warnings

@@ -167,7 +167,7 @@ class HttpServer:
         match call.method, call.params:
             case "open_session", [str(role), str(user)]:
                 if self._retry.warnings:  # the link could lead to another process on our port
-                    raise HttpError("FAILED", self._retry.warnings[0])
+                    raise HttpError("FAILED", str(self._retry.warnings[0]))
                 return self._access.make_link(user, Role(role))
             case "get_hooks", []:
                 return self._hooks.describe()

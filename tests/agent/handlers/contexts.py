@@ -22,6 +22,7 @@ from supvisors.domain.model import (
     SupvisorsState,
     SupvisorsStatus,
 )
+from supvisors.domain.notice import Notice
 
 ALPHA = AddressStatus("alpha", AddressState.RUNNING, 1_769_860_800_123, 1_769_860_800_124, 10)
 BETA = AddressStatus("beta", AddressState.SILENT)
@@ -42,7 +43,7 @@ VIEW = ClusterView(
     infos=(),
     conflicts=(),
     dropped=(),
-    warnings=("delta is not heard: look at its network",),
+    notices=(Notice("host_silent", "delta is not heard: look at its network"),),
     local="alpha",
 )
 EMPTY = ClusterView(SupvisorsStatus(SupvisorsState.INITIALIZATION), None, (), (), (), (), (), ())

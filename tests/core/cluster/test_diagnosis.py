@@ -17,8 +17,10 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.core.protocol.messages import Absence, AbsentPeer, Digests, Fence, Vote
 from supvisors.core.protocol.outputs import SendHeartbeat
+from supvisors.domain.notice import Notice
 from tests.core.stage import LOCAL, Stage, of, stage
 from tests.core.taps import tap
+from tests.notices import warned
 
 #: The absence record that gamma sends when it is shut down.
 GAMMA_OFF = Absence("gamma", True, 7, "gamma")
@@ -194,12 +196,17 @@ def test_warnings_name_the_options_and_versions_that_differ() -> None:
 
 def test_warnings_of_a_peer_are_shown_with_its_name() -> None:
     it = stage("beta")
-    full = "the journal in /var cannot be written: No space left on device"
+    full = Notice(
+        "journal_not_written",
+        "the journal in /var cannot be written: No space left on device",
+        "free some",
+    )
     it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, warnings=(full,))
     it.seconds(1)
     assert warnings(it) == f"at beta: {full}"
-    outputs = it.handle_input(LocalTick(LOCAL, 9_000, 9_000, warnings=("full",)))
-    assert [output.heartbeat.warnings for output in of(SendHeartbeat, outputs)] == [("full",)]
+    assert [each.hint for each in warned(it.core.view(), full.code, "host:beta")] == [full.hint]
+    outputs = it.handle_input(LocalTick(LOCAL, 9_000, 9_000, warnings=(full,)))
+    assert [output.heartbeat.warnings for output in of(SendHeartbeat, outputs)] == [(full,)]
     assert warnings(it) == f"at beta: {full}", "the agent adds its own warnings"
 
 

@@ -14,6 +14,7 @@ from supvisors.domain.model import AddressState as A
 from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import tap
+from tests.notices import warned
 
 
 def with_probes(*names: str) -> Stage:
@@ -137,7 +138,7 @@ def test_probe_result_from_a_single_peer_delays_the_loss_for_a_limited_time(goes
     beta.heartbeat = replace(beta.heartbeat, away=(AbsentPeer("gamma", "stopped"),))
     it.seconds(30)
     assert lost(it) == []
-    assert any("but its supervisord is alive" in each for each in it.core.view().warnings)
+    assert warned(it.core.view(), "agent_down")
     beta.heartbeat = replace(beta.heartbeat, away=beta.heartbeat.away if goes_on else ())
     it.seconds(int(ONE_AGAINST_TWO_S) if goes_on else 1)
     assert lost(it) == ["gamma"]

@@ -21,6 +21,7 @@ from supvisors.core.protocol.outputs import (
 from supvisors.domain.model import AddressState
 from supvisors.domain.model import ProcessState as S
 from tests.core.stage import LOCAL, Stage, changed, of, published, reasons, stage
+from tests.notices import warned
 
 FENCED = Fence("beta", 0, True, LOCAL)
 
@@ -91,7 +92,7 @@ def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_
         == 1
     )
     assert of(FetchStream, outputs)[-1] == FetchStream("beta", "1", whole=False, via="gamma")
-    assert any("gamma can reach it" in warning for warning in it.core.view().warnings)
+    assert warned(it.core.view(), "host_relayed", "host:beta")
 
     it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL,))
     assert published(it.seconds(1), "beta")[-1] == "SILENT"

@@ -8,6 +8,7 @@ from supvisors.core.protocol.inputs import AgentLeaving
 from supvisors.core.protocol.outputs import SendHeartbeat
 from tests.core.stage import LOCAL, of, stage
 from tests.core.taps import tap
+from tests.notices import warned
 
 
 def test_leave_notice_marks_the_host_absent_even_if_no_peer_was_reachable() -> None:
@@ -25,4 +26,4 @@ def test_one_way_link_is_detected_from_two_heartbeats_at_the_same_instant() -> N
     beta.heartbeat = replace(beta.heartbeat, reachable=())
     it.handle_input(beta.ticked(2000))
     it.seconds(10)
-    assert any("does not receive" in warning for warning in it.core.view().warnings)
+    assert warned(it.core.view(), "one_way_link")

@@ -11,6 +11,7 @@ from supvisors.core.protocol.messages import Digests, Heartbeat, PeerSets
 from supvisors.core.protocol.outputs import SendHeartbeat
 from supvisors.domain.model import AddressState as A
 from tests.core.stage import LOCAL, Stage, of, stage
+from tests.notices import warned
 
 OURS = Digests("list", "options", options=("tick_period = 1",))
 
@@ -77,7 +78,7 @@ def test_indexes_from_a_peer_with_another_address_list_are_ignored() -> None:
     gamma = it.peers["gamma"]
     gamma.heartbeat = replace(gamma.heartbeat, digests=replace(OURS, addresses="other"))
     it.seconds(6)
-    assert any("gamma does not receive" in each for each in it.core.view().warnings)
+    assert warned(it.core.view(), "one_way_link", "host:gamma")
 
 
 def test_out_of_range_host_indexes_are_ignored() -> None:

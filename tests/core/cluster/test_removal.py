@@ -12,6 +12,7 @@ from supvisors.core.protocol.outputs import CutLink, RosterChanged, RunLocal
 from supvisors.domain.model import ProcessState
 from tests.core.linked import LinkedCluster
 from tests.core.stage import of
+from tests.notices import warned
 
 DIRECTORS = ("d1", "d2", "d3")
 
@@ -23,7 +24,7 @@ def star(*members: str) -> LinkedCluster:
 
 
 def reports_removal(cluster: LinkedCluster, name: str) -> bool:
-    return any(f"{name} was removed" in line for line in cluster.view(name).warnings)
+    return bool(warned(cluster.view(name), "host_removed"))
 
 
 def remove(cluster: LinkedCluster, *names: str, argument: str = "") -> str:

@@ -33,6 +33,7 @@ from tests.core.linked import LinkedCluster, entry
 from tests.core.roles import Key
 from tests.core.stage import of
 from tests.core.taps import tap
+from tests.notices import warned
 
 THREE = ("alpha", "beta", "gamma")
 
@@ -105,7 +106,7 @@ def test_removed_host_is_unlisted_and_warns_about_its_removal(at: str) -> None:
     assert cluster.agree("alpha", "beta") == "alpha"
     assert of(PublishRemoval, cluster.nodes["beta"].outputs)
     assert cluster.view("gamma").master is None
-    assert "gamma was removed from the cluster" in cluster.view("gamma").warnings[0]
+    assert cluster.view("gamma").notices[0].code == "host_removed"
 
 
 def test_host_removed_from_a_two_host_cluster_never_becomes_master() -> None:
@@ -287,7 +288,7 @@ def test_nats_master_admits_new_members_in_one_change_and_tracks_their_endpoints
     handle_input(29, HeartbeatReceived("nowhere", 0, 0, "1", heartbeat))
     (changed,) = of(RosterChanged, handle_input(30, LocalTick("alpha", 30_000, 30_000)))
     assert [each.name for each in changed.entries] == ["alpha", *members]
-    assert sum("cannot join the cluster" in line for line in core.view().warnings) == 2
+    assert len(warned(core.view(), "host_cannot_join")) == 2
     assert core.view().master == "alpha"
 
     handle_input(

@@ -7,10 +7,12 @@ from dataclasses import replace
 import pytest
 
 from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule, RunningFailureStrategy
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Origin
 from tests.core.desired import Parts
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster, S
+from tests.notices import warned
 
 WEB = "shop:web"
 
@@ -33,8 +35,8 @@ def numbered(it: ManagedCluster, host: str, name: str, index: int) -> None:
     it.deliver(host, it.taps[host].add("shop", [ProcessInfo("shop", name, S.STOPPED, index=index)]))
 
 
-def label_warnings(it: ManagedCluster) -> list[str]:
-    return [each for each in it.core.view().warnings if "label @gpu" in each]
+def label_warnings(it: ManagedCluster) -> list[Notice]:
+    return [each for each in warned(it.core.view(), "label_unknown") if each.item == "gpu"]
 
 
 def test_a_program_starts_as_soon_as_a_host_has_its_label() -> None:
@@ -49,7 +51,7 @@ def test_a_program_starts_as_soon_as_a_host_has_its_label() -> None:
 
 def test_warns_about_a_program_with_instances_each_for_which_no_host_is_selected() -> None:
     it = ManagedCluster({"shop:probe_3": rule("@", single=False)})
-    assert any("shop:probe_3 runs nowhere" in each for each in it.core.view().warnings)
+    assert warned(it.core.view(), "no_allowed_host", "process:shop:probe_3")
 
 
 def test_a_host_that_is_down_keeps_its_position_in_a_label() -> None:

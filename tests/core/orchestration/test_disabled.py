@@ -11,6 +11,7 @@ from supvisors.domain.model import ProcessRule, RunningFailureStrategy, Starting
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
+from tests.notices import warned
 
 F = RunningFailureStrategy
 
@@ -139,7 +140,7 @@ def test_automatic_start_pauses_at_a_disabled_program_until_it_is_enabled() -> N
     it.seconds(30)
     assert it.pending() == []
     assert it.supvisors == "OPERATION"
-    found = [each for each in it.core.view().warnings if each.startswith("shop:web")]
+    found = [str(each) for each in warned(it.core.view(), subject="process:shop:web")]
     assert len(found) == 1
     assert found[0].startswith("shop:web is STOPPED: it waits for shop:db, which is disabled")
     why = it.core.why("shop:web")

@@ -12,6 +12,7 @@ from supvisors.domain.model import AddressState, ProcessRule, RunningFailureStra
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL, of, stage
+from tests.notices import warned
 
 F = RunningFailureStrategy
 
@@ -138,7 +139,7 @@ def test_leave_notice_of_an_orphaned_agent_is_not_a_host_loss() -> None:
     it.handle_input(peer.ticked(1, leaving="supervisord"))
     it.seconds(10)
     assert (it.state("beta"), it.status("shop:web").state) == (AddressState.SILENT, S.STOPPED)
-    assert not [w for w in it.core.view().warnings if "died" in w]
+    assert not {"supervisord_died", "programs_abandoned"} & {w.code for w in it.core.view().notices}
 
 
 def test_host_is_lost_when_its_orphaned_agent_also_dies() -> None:
@@ -162,11 +163,11 @@ def test_warns_when_supervisord_and_agent_die_together() -> None:
     it.handle_input(ProbeReport("beta", "gone"))
     it.seconds(1)
     assert it.execute_all() == ["start shop:web at gamma"]
-    assert [w for w in it.core.view().warnings if "died and its agent is unreachable" in w]
+    assert warned(it.core.view(), "programs_abandoned")
     peer.boot = "2"
     peer.heartbeats = True
     it.seconds(1)
-    assert not [w for w in it.core.view().warnings if "died" in w]
+    assert not {"supervisord_died", "programs_abandoned"} & {w.code for w in it.core.view().notices}
 
 
 def test_starting_orphan_is_not_started_a_second_time() -> None:

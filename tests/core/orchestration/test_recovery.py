@@ -23,6 +23,7 @@ from supvisors.domain.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
 from tests.core.stage import of
+from tests.notices import warned
 
 WEB = "shop:web"
 SERVICE = ProcessRule(
@@ -186,8 +187,8 @@ def test_program_on_a_host_that_new_rules_exclude_keeps_running_with_a_warning()
         FixedRules({WEB: replace(SERVICE, addresses=("gamma",))}, {"shop": ApplicationRule(1)})
     )
     assert it.run_for(3) == []
-    (warning,) = (each for each in it.core.view().warnings if each.startswith(WEB))
+    (warning,) = map(str, warned(it.core.view(), subject=f"process:{WEB}"))
     assert warning.startswith(f"{WEB} runs on beta, which its rule does not allow")
     it.ask_master("restart_process", WEB)
     assert it.run_for(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
-    assert not any(each.startswith(WEB) for each in it.core.view().warnings)
+    assert not warned(it.core.view(), subject=f"process:{WEB}")

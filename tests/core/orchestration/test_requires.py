@@ -20,6 +20,7 @@ from supvisors.domain.model import ProcessState as S
 from tests.core.executing import ExecutingCluster
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
+from tests.notices import warned
 
 
 def service(*requires: str, sequence: int = 1) -> ProcessRule:
@@ -100,7 +101,7 @@ def test_unmanaged_entry_blocks_its_dependent_and_no_other_application(entry: st
     assert cluster.run_for(2) == ["start mail:queue at beta"]
     assert cluster.supvisors == "OPERATION"
     assert state_of(cluster, "shop:web") is State.BLOCKED
-    assert any(f"requires {entry}," in warning for warning in cluster.core.view().warnings)
+    assert any(f"requires {entry}," in w.title for w in warned(cluster.core.view(), "process_down"))
     cluster.report_states("yard:gate", "gamma", S.STARTING)
     assert state_of(cluster, "shop:web") is State.WAITING
     cluster.report_states("yard:gate", "gamma", S.RUNNING)

@@ -41,6 +41,7 @@ from supvisors.agent.local_actions import Supervisord
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, hide_url_secrets
 from supvisors.runtime.run_tracker import ERROR_LENGTH_MAX
 from supvisors.system.file_limit import has_spare_files
@@ -62,18 +63,16 @@ _TERMINAL_CODE: Final = re.compile(
 #: The room for an unfinished terminal code at the end of a piece of a log.
 _CODE_LENGTH_MAX: Final = 256
 _SOCKET_LOST: Final = (
-    "the notify socket of the process is lost or could not be created. Hint: restart the process"
-)
-_INVALID_MESSAGE: Final = (
-    "{} has sent {} with an invalid value, which its checks ignore. Hint: correct the program; "
-    "sd_notify(3) lists the valid values"
+    "the notify socket of the process is lost or could not be created",
+    "restart the process",
 )
 _OUTPUT_LOST: Final = (
-    "the output of the process was lost when its supervisord died. Hint: restart the process"
+    "the output of the process was lost when its supervisord died",
+    "restart the process",
 )
 _NO_SPARE_FILES: Final = (
-    "the agent is close to its limit on open files. Hint: raise minfds in [supervisord], and "
-    "restart supervisord"
+    "the agent is close to its limit on open files",
+    "raise minfds in [supervisord], and restart supervisord",
 )
 
 
@@ -140,7 +139,7 @@ class Monitor:
     def __init__(self, host: Host, namespec: str, rule: ProcessRule, run: Run) -> None:
         self.rule = rule
         self.run = run
-        self.warnings: dict[str, str] = {}
+        self.warnings: dict[str, Notice] = {}
         self._host = host
         self._namespec = namespec
         limits = {"memory_limit": MEMORY_FAILURES} if rule.memory_limit_bytes else {}
@@ -217,7 +216,13 @@ class Monitor:
             # msgspec's own parser rejects an environment that is not valid UTF-8.
             self._facts = msgspec.convert(json.loads(done.result), ExecutionFacts)
             if self._facts.invalid:
-                self._warn("notify", _INVALID_MESSAGE.format(self._namespec, self._facts.invalid))
+                self._warn(
+                    "notify",
+                    "notify_invalid",
+                    f"has sent {self._facts.invalid} with an invalid value, which its checks "
+                    "ignore",
+                    "correct the program; sd_notify(3) lists the valid values",
+                )
         return not done.fault
 
     async def _refresh_notifications(self) -> None:
@@ -332,7 +337,9 @@ class Monitor:
                 return
             facts = self._facts
             if facts.notify == "lost":
-                self._set_warning("liveness", "" if facts.is_adopted else _SOCKET_LOST)
+                self._set_warning(
+                    "liveness", None if facts.is_adopted else AttemptError(*_SOCKET_LOST)
+                )
                 return
             if self._host.has_unmet_requires(self._namespec):
                 since_s = began_s
@@ -364,10 +371,10 @@ class Monitor:
             try:
                 failure = await self._host.memory.probe(self._facts.pid, limit_bytes, round_)
             except AttemptError as error:
-                self._set_warning("memory_limit", str(error))
+                self._set_warning("memory_limit", error)
                 self._counts.skip("memory_limit")
             else:
-                self._set_warning("memory_limit", "")
+                self._set_warning("memory_limit", None)
                 await self._count("memory_limit", failure and f"memory_limit {failure}", began_s)
 
     async def _count(self, element: str, reason: str, began_s: float) -> None:
@@ -431,9 +438,9 @@ class Monitor:
         except TimeoutError:
             failure = f"timed out after {check.timeout_s} s"
         except AttemptError as error:
-            self._set_warning(element, str(error))
+            self._set_warning(element, error)
             raise
-        self._set_warning(element, "")
+        self._set_warning(element, None)
         if check.kind is CheckKind.EXEC and failure != self._command_results.get(element):
             self._command_results[element] = failure
             facts = [
@@ -448,7 +455,7 @@ class Monitor:
     async def _probe(self, check: Check, output: bytearray) -> str:
         facts = self._facts
         if check.kind in (CheckKind.TCP, CheckKind.HTTP, CheckKind.EXEC) and not has_spare_files():
-            raise AttemptError(_NO_SPARE_FILES)
+            raise AttemptError(*_NO_SPARE_FILES)
         match check.kind:
             case CheckKind.TCP:
                 return await probe_tcp(self._target(check))
@@ -461,7 +468,7 @@ class Monitor:
         if facts.is_ready:  # the plugin has received it before the rule
             return ""
         if facts.notify == "lost":
-            raise AttemptError(_SOCKET_LOST)
+            raise AttemptError(*_SOCKET_LOST)
         # The plugin records READY=1 itself. A process that got no socket counts as having passed.
         since = " since RELOADING=1 or STOPPING=1" if facts.paused_s else ""
         return f"READY=1 was not received{since}" if facts.notify == "open" else ""
@@ -480,8 +487,8 @@ class Monitor:
         except AttemptError as error:
             problem = str(error)
         raise AttemptError(
-            f"{problem}. Hint: set a valid command in [supvisors_check:{name}], then run "
-            "'supervisorctl reread'"
+            problem,
+            f"set a valid command in [supvisors_check:{name}], then run 'supervisorctl reread'",
         )
 
     async def _search_logs(self, text: str) -> str:
@@ -492,7 +499,7 @@ class Monitor:
                 of stdout, or that of stderr if stdout has none.
         """
         if self._facts.is_adopted:
-            raise AttemptError(_OUTPUT_LOST)
+            raise AttemptError(*_OUTPUT_LOST)
         pending = list(self._log_positions)
         problems = {} if "stdout" in pending else {"stdout": _log_problem("stdout", "no log file")}
         while pending:
@@ -514,7 +521,7 @@ class Monitor:
         problem = problems.get("stdout") or problems.get("stderr")
         main_channel = min(self._log_positions, key=("stdout", "stderr").index, default="stdout")
         if main_channel in problems:
-            raise AttemptError(problem)
+            raise problem or problems[main_channel]
         return f"the text was not found, but {problem}" if problem else "the text was not found"
 
     def _target(self, check: Check) -> str:
@@ -530,20 +537,22 @@ class Monitor:
             result = result.partition(". Hint:")[0]
         return f"{subject} {result}"[:ERROR_LENGTH_MAX]
 
-    def _set_warning(self, element: str, problem: str) -> None:
-        """Record why the attempts of an element cannot be made, or with '' that they can."""
-        if problem:
-            self._warn(element, f"{self._namespec} is not checked by {element}: {problem}")
+    def _set_warning(self, element: str, error: AttemptError | None) -> None:
+        """Record why the attempts of an element cannot be made, or with None that they can."""
+        if error is not None:
+            why = error.notice
+            self._warn(element, why.code, f"is not checked by {element}: {why.title}", why.hint)
         else:
             self.warnings.pop(element, None)
 
-    def _warn(self, key: str, warning: str) -> None:
+    def _warn(self, key: str, code: str, what: str, hint: str) -> None:
+        warning = Notice(code, f"{self._namespec} {what}", hint, key, f"process:{self._namespec}")
         if warning != self.warnings.get(key):
             self.warnings[key] = warning
             self._host.log.write("warn", "a health check cannot run", [("why", warning)])
 
 
-def _log_problem(channel: str, cause: str) -> str:
+def _log_problem(channel: str, cause: str) -> AttemptError:
     """Return why the output of a channel cannot be searched, with a hint."""
-    hint = f". Hint: set {channel}_logfile to a regular file, and run 'supervisorctl update'"
-    return f"{channel} cannot be read: {cause}{'' if 'Hint:' in cause else hint}"
+    hint = f"set {channel}_logfile to a regular file, and run 'supervisorctl update'"
+    return AttemptError(f"{channel} cannot be read: {cause}", "" if "Hint:" in cause else hint)

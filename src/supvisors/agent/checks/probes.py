@@ -24,6 +24,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeVar
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
+from supvisors.domain.notice import Notice
 from supvisors.runtime.process_tree import ProcessStat, ProcessTree, all_pids
 from supvisors.system.memory import Memory, measure_memory
 from supvisors.system.tasks import in_thread
@@ -60,7 +61,11 @@ _Result = TypeVar("_Result")
 
 
 class AttemptError(Exception):
-    """An attempt could not be made. The message gives the cause."""
+    """An attempt could not be made."""
+
+    def __init__(self, problem: str, hint: str = "") -> None:
+        self.notice = Notice("check_cannot_run", problem, hint)
+        super().__init__(str(self.notice))
 
 
 # --- tcp and http --------------------------------------------------------------------------
@@ -174,7 +179,7 @@ def _tls_context() -> ssl.SSLContext:
 async def _connect(host: str, port: str) -> socket.socket:
     """Return a connection to any address of the host; raise OSError if none accepts it."""
     if not (port.strip().isdecimal() and 0 < int(port) < 2**16):
-        raise AttemptError(f"{port} is not a port. Hint: correct the check in the rules")
+        raise AttemptError(f"{port} is not a port", "correct the check in the rules")
     errors = []
     for address in _literal_addresses(host) or await _resolve(host):
         try:
@@ -185,8 +190,8 @@ async def _connect(host: str, port: str) -> socket.socket:
         if failure.errno not in _LOCAL_ERRNOS:
             raise failure
     raise AttemptError(
-        f"cannot open a connection ({_describe(errors[0])}). Hint: check the address, and the "
-        "agent's limit on open files"
+        f"cannot open a connection ({_describe(errors[0])})",
+        "check the address, and the agent's limit on open files",
     )
 
 
@@ -222,7 +227,7 @@ async def _resolve(host: str) -> list[str]:
     try:
         found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
-        raise AttemptError(f"cannot resolve {host}. Hint: add it to /etc/hosts") from error
+        raise AttemptError(f"cannot resolve {host}", "add it to /etc/hosts") from error
     return [str(address[0]) for *_, address in found]
 
 
@@ -406,8 +411,8 @@ class MemoryProbe:
         family = _unless_error(await asyncio.shield(self._scan[1])).family(pid)
         if not family:
             raise AttemptError(
-                "the process is not visible in /proc. Hint: let the agent's user bypass the option "
-                "hidepid"
+                "the process is not visible in /proc",
+                "let the agent's user bypass the option hidepid",
             )
         if sum(each.resident_bytes for each in family) <= limit_bytes:
             return ""  # the exact size, which is costly to measure, can only be lower
@@ -416,8 +421,8 @@ class MemoryProbe:
             return f"of {limit_bytes // _MB} MB exceeded: {memory.least_bytes // _MB} MB"
         if memory.size_bytes > limit_bytes:
             raise AttemptError(
-                "the agent may not read how much memory its processes share. Hint: run the agent "
-                "as the program's user, or as root with the capability SYS_PTRACE"
+                "the agent may not read how much memory its processes share",
+                "run the agent as the program's user, or as root with the capability SYS_PTRACE",
             )
         await self._rest(cost_s)
         return ""
@@ -439,7 +444,7 @@ def _measure(family: list[ProcessStat]) -> tuple[Memory, float]:
 def _unless_error(outcome: _Result | Exception) -> _Result:
     if isinstance(outcome, Exception):
         raise AttemptError(
-            f"cannot read /proc ({outcome}). Hint: check its mount options, and the agent's limits "
-            "on open files and threads"
+            f"cannot read /proc ({outcome})",
+            "check its mount options, and the agent's limits on open files and threads",
         )
     return outcome

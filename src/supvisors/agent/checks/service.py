@@ -20,6 +20,7 @@ from supvisors.core.protocol.inputs import (
     ProcessListLoaded,
     ReportsChanged,
 )
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.system.log import Log
 
@@ -67,9 +68,9 @@ class HealthChecks:
         """Send all further results to `replacement`, because supervisord has died."""
         self._host.supervisord = replacement
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return warnings about the checks whose attempts cannot be made."""
-        found = (text for each in self._monitors.values() for text in each.warnings.values())
+        found = (warning for each in self._monitors.values() for warning in each.warnings.values())
         return list(islice(found, WARNINGS_MAX))
 
     def close(self) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
+from supvisors.api.results import WarningBody
 from supvisors.core import ClusterView
 from supvisors.core.explain.health import (
     PROBLEMS_MAX,
@@ -15,45 +16,57 @@ from supvisors.core.explain.health import (
     other_problems,
 )
 from supvisors.domain.model import HealthLevel
+from supvisors.domain.notice import Notice, by_id
 
 
 def health_fields(view: ClusterView) -> dict[str, Any]:
-    """Return `cluster_health`, `application_health` and `problems` for a status or a summary."""
+    """Return the health statuses, `problems` and `warning_details` for a status or a summary."""
     health = assess_health(view)
     return {
         "cluster_health": health.cluster.value,
         "application_health": {name: level.value for name, level in health.applications.items()},
         "problems": [_problem_body(each) for each in group_problems(view)],
+        "warning_details": _details(view.notices),
     }
 
 
-def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[str]) -> dict[str, Any]:
+def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[Notice]) -> dict[str, Any]:
     """Return the warnings and health fields of a director's result, plus a member's warnings.
 
     A director of an older version sends no health status. The cluster is then not called Healthy,
     its applications have no status, and each warning is a problem of its own.
     """
-    known = dict.fromkeys(relayed["warnings"])
-    added = [text for text in dict.fromkeys(own) if text not in known]
-    warnings = (*known, *added)
+    known = relayed["warnings"]
+    added = [each for each in dict.fromkeys(own) if str(each) not in known]
+    warnings = (*known, *map(str, added))
     is_older = not relayed.get("cluster_health")
     assumed = HealthLevel.DEGRADED if relayed["master"] else HealthLevel.DOWN
-    problems = islice(other_problems(warnings if is_older else added, "member"), PROBLEMS_MAX)
+    problems = islice(other_problems(added, "member"), PROBLEMS_MAX)
     return {
         "warnings": warnings,
+        "warning_details": [*relayed["warning_details"], *_details(added)],
         "cluster_health": assumed.value if is_older else relayed["cluster_health"],
         "application_health": relayed.get("application_health", {}),
         "problems": [*relayed.get("problems", ()), *map(_problem_body, problems)],
     }
 
 
+def _details(notices: Iterable[Notice]) -> list[WarningBody]:
+    return [
+        {"id": key, "code": each.code, "subject": each.subject}
+        for key, each in by_id(notices).items()
+    ]
+
+
 def _problem_body(problem: Problem) -> dict[str, object]:
     return {
         "id": problem.key,
         "cause": problem.cause.value,
+        "code": problem.code,
         "subject": problem.subject,
         "title": problem.title,
         "reason": problem.reason,
+        "hint": problem.hint,
         "processes": [each._asdict() for each in problem.processes],
         "more": problem.more,
         "actions": [

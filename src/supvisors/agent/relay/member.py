@@ -26,6 +26,7 @@ from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import REQUEST_BYTES_MAX
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.view import ReachableDirector
+from supvisors.domain.notice import Notice
 
 #: This must be shorter than supervisord's timeout for a call.
 QUERY_TIMEOUT_S: Final = 8.0
@@ -67,7 +68,7 @@ class MemberCommands:
         run: Callable[[Invocation], None],
         runs_here: Callable[[str], bool],
         is_application: Callable[[str], bool],
-        local_status: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]],
+        local_status: Callable[[], tuple[Sequence[Notice], Sequence[str], dict[str, object]]],
         stream: Callable[[], str],
         is_removed: Callable[[], bool],
     ) -> None:
@@ -186,7 +187,7 @@ class MemberCommands:
             return result
         warnings, notes, cluster = self._local_status()
         if method == "get_warnings":
-            return [*result, *warnings]
+            return [*result, *map(str, warnings)]
         result.update(with_member_warnings(result, warnings))
         if method == "get_summary":
             return {**result, "address": self._address, "stream": self._stream()}

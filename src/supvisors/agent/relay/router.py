@@ -33,6 +33,7 @@ from supvisors.domain.model import (
     PRESENT_STATES,
     ProcessEvent,
 )
+from supvisors.domain.notice import Notice, unwritable
 from supvisors.journal.outbox import EventOutbox
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
@@ -146,9 +147,9 @@ class RelayRouter(Router):
         def runs_here(namespec: str) -> bool:
             return any(each.info.state in PRESENT_STATES for each in core.infos(namespec))
 
-        def local_status() -> tuple[Sequence[str], Sequence[str], dict[str, object]]:
+        def local_status() -> tuple[Sequence[Notice], Sequence[str], dict[str, object]]:
             return (
-                self._peers.warnings(core.view()),
+                [each.about(f"host:{self._address}") for each in self._peers.warnings(core.view())],
                 self._peers.engine.notes(),
                 self.cluster_info(),
             )
@@ -240,18 +241,15 @@ class RelayRouter(Router):
             lease=(lease.token, lease.age_s) if lease is not None else None,
         )
 
-    def host_warnings(self) -> Sequence[str]:
+    def host_warnings(self) -> Sequence[Notice]:
         """Return the warnings about this host, which are shown on all hosts of the cluster."""
         behind = self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
         found = [*behind, *self._checkpoint_saver.warnings(), *self._known_saver.warnings()]
         if self._stream_mark is not None and self._stream_mark.error is not None:
-            found.append(
-                f"{self._stream_mark.path} cannot be written ({self._stream_mark.error.strerror}). "
-                "Hint: free some disk space, or make the file writable; the agent keeps retrying"
-            )
+            found.append(unwritable(self._stream_mark.path, self._stream_mark.error))
         return found
 
-    def warnings(self) -> Sequence[str]:
+    def warnings(self) -> Sequence[Notice]:
         """Return a warning if this member has no usable director, so its status may be outdated."""
         if not self._is_alone() or self._core.is_removed:  # the core warns of that
             return ()
@@ -262,9 +260,12 @@ class RelayRouter(Router):
             cause = "the directors that this host can reach are still starting"
             fix = "try again in a few seconds"
         return (
-            f"{cause}, so the status is current only for {self._address}, whose programs keep "
-            "running. Programs on other hosts have their last known state, or UNKNOWN. "
-            f"Hint: {fix}",
+            Notice(
+                "no_director",
+                f"{cause}, so the status is current only for {self._address}, whose programs keep "
+                "running. Programs on other hosts have their last known state, or UNKNOWN",
+                fix,
+            ),
         )
 
     def poll(self) -> None:

@@ -34,6 +34,7 @@ from supvisors.bus.nats.overrides import NatsMessage
 from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.bus.nats.server_pool import ServerPool
 from supvisors.core.protocol.inputs import NatsLink
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
@@ -177,20 +178,29 @@ class NatsConnection:
         )
 
     @property
-    def outage(self) -> str:
-        """For how long and why this agent has been disconnected, or '' if it is connected."""
+    def outage(self) -> Notice | None:
+        """For how long and why this agent has been disconnected, or None if it is connected."""
         if self.server:
-            return ""
+            return None
         since = f"for {self._loop.time() - self._down_s:.0f} s"
+        effect = (
+            "this host keeps running on its own, and shows the last known state of the other hosts"
+        )
         if self._rival:
-            return (
+            return Notice(
+                "nats_name_in_use",
                 f"an agent on {self._rival} already uses the name {self._identity.name}, so the "
-                f"agent on {socket.gethostname()} has been disconnected from NATS {since}. Hint: "
-                "give one of the two hosts a different identifier"
+                f"agent on {socket.gethostname()} has been disconnected from NATS {since}; "
+                f"{effect}",
+                "give one of the two hosts a different identifier",
             )
         reasons = "; ".join(dict.fromkeys(self._failures.values())) or "connecting"
         servers = ",".join(self._options.servers)
-        return f"no NATS server ({servers}) has responded {since} ({reasons})"
+        return Notice(
+            "nats_unreachable",
+            f"no NATS server ({servers}) has responded {since} ({reasons}); {effect}",
+            "check the NATS servers and the network",
+        )
 
     def publish(self, subject: str, data: bytes, headers: dict[str, str] | None = None) -> bool:
         """Queue a message, or discard it without a connection.
@@ -481,10 +491,12 @@ class NatsConnection:
                 )
         else:
             self.warnings.set(
-                "rival",
-                f"an agent on {host} also tried to use the name {name} and was rejected; the agent "
-                f"on {socket.gethostname()} keeps running. Hint: give one of the two hosts a "
-                "different identifier",
+                Notice(
+                    "nats_name_claimed",
+                    f"an agent on {host} also tried to use the name {name} and was rejected; the "
+                    f"agent on {socket.gethostname()} keeps running",
+                    "give one of the two hosts a different identifier",
+                ),
             )
             if not self._is_claim_scheduled:  # limits the responses to a flood of claims
                 self._is_claim_scheduled = True

@@ -20,12 +20,14 @@ from supvisors.bus.nats.transport import NatsTransport
 from supvisors.core.protocol.inputs import NatsLink, TableStreamLost
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 
-_ANONYMOUS: Final = (
-    "this host connects to NATS without a credential, so the servers cannot authenticate it. Hint: "
+_ANONYMOUS: Final = Notice(
+    "nats_anonymous",
+    "this host connects to NATS without a credential, so the servers cannot authenticate it",
     "set cluster_credentials, and add the output of 'supvisors keys nats' to the servers' "
-    "configuration"
+    "configuration",
 )
 _UNENCRYPTED: Final = (
     "the connection to the NATS servers is not encrypted. "
@@ -111,23 +113,19 @@ class NatsEngine:
         self._tasks.add(task)
         task.add_done_callback(self._performed)
 
-    def shared_warnings(self) -> list[str]:
+    def shared_warnings(self) -> list[Notice]:
         """Return the warnings about the servers, such as missing permissions or replicas."""
-        return self._connection.warnings.lines()
+        return self._connection.warnings.current()
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return warnings if this host is disconnected or has no credential."""
-        warnings = []
-        if outage := self._connection.outage:
-            warnings.append(
-                f"{outage}; this host keeps running on its own, and shows the last known state of "
-                "the other hosts"
-            )
+        outage = self._connection.outage
+        warnings = [outage] if outage else []
         if self._options.credentials is None and self._options.cert is None:
             warnings.append(_ANONYMOUS)
         return warnings
 
-    def peer_warnings(self) -> dict[str, str]:
+    def peer_warnings(self) -> dict[str, Notice]:
         """Return no warnings, because agents connect only to the NATS servers."""
         return {}
 

@@ -28,6 +28,7 @@ from supvisors.core.plausibility import is_plausible_counter
 from supvisors.core.protocol.inputs import LeaseResult
 from supvisors.core.protocol.messages import LeaseValue
 from supvisors.core.protocol.outputs import LeaseOutput, WriteLease
+from supvisors.domain.notice import Notice
 from supvisors.system.tasks import start_task
 
 VERSION_MIN: Final = (2, 11)
@@ -263,11 +264,14 @@ class LeaseStore:
                 "lease to several hosts at once"
             )
             warnings.set(
-                "version",
-                f"{line}, so there is no master. Hint: upgrade that server to 2.11 or newer",
+                Notice(
+                    "nats_outdated",
+                    f"{line}, so there is no master",
+                    "upgrade that server to 2.11 or newer",
+                ),
             )
             return True
-        warnings.clear("version")
+        warnings.clear("nats_outdated")
         bucket = await self._find_or_create("the master lease", self._bucket_config())
         if bucket is None:
             self.replica_counts = dict.fromkeys(self.replica_counts, 0)
@@ -296,13 +300,16 @@ class LeaseStore:
         cluster = bucket.cluster or _Cluster()
         count = 1 + len(cluster.replicas)
         if not cluster.leader or count >= bucket.config.num_replicas:
-            self._connection.warnings.clear("removed")
+            self._connection.warnings.clear("nats_server_removed")
             return
         self._connection.warnings.set(
-            "removed",
-            f"a NATS server was removed, and the master lease is stored on only {count} of "
-            f"{bucket.config.num_replicas} servers, so the cluster may not survive a server "
-            "failure. Hint: start a new NATS server in its place",
+            Notice(
+                "nats_server_removed",
+                f"a NATS server was removed, and the master lease is stored on only {count} of "
+                f"{bucket.config.num_replicas} servers, so the cluster may not survive a server "
+                "failure",
+                "start a new NATS server in its place",
+            ),
         )
 
     def _check_replicas(self, cluster: _Cluster) -> None:
@@ -317,31 +324,37 @@ class LeaseStore:
             )
             hint = "start that server, fix its network, or replace it with a new server"
             self._connection.warnings.set(
-                "gone",
-                f"{line}, so the cluster may not survive another server failure. Hint: {hint}",
+                Notice(
+                    "nats_replica_stale",
+                    f"{line}, so the cluster may not survive another server failure",
+                    hint,
+                ),
             )
         else:
-            self._connection.warnings.clear("gone")
+            self._connection.warnings.clear("nats_replica_stale")
 
     def _check_event_stream(self, events: _Config) -> None:
         warnings = self._connection.warnings
         name = self._subjects.event_stream
         if events.storage != "file":
             warnings.set(
-                "events",
-                f"the NATS stream {name} is stored in memory and would not survive a server "
-                f"restart. Hint: delete the stream {as_operator(f'stream rm {name}')}, and "
-                "Supvisors recreates it on disk",
+                Notice(
+                    "nats_stream_unsafe",
+                    f"the NATS stream {name} is stored in memory and would not survive a server "
+                    "restart",
+                    f"delete the stream {as_operator(f'stream rm {name}')}, and Supvisors "
+                    "recreates it on disk",
+                    name,
+                ),
             )
         elif events.num_replicas < REPLICAS:
             warnings.set(
-                "events",
                 _too_few_replicas(
                     f"the NATS stream {name}", name, events, "stops the storing of events"
                 ),
             )
         else:
-            warnings.clear("events")
+            warnings.clear("nats_stream_unsafe", name)
 
     def _update_key(self, bucket: _Config) -> None:
         warnings = self._connection.warnings
@@ -350,7 +363,12 @@ class LeaseStore:
         key = next(filter(secret.fullmatch, bucket.subjects), plain)
         if self._key not in ("", key):
             line = "the NATS bucket of the master lease was deleted or recreated"
-            warnings.set("anew", f"{line}: the master steps down, and a new master is elected")
+            warnings.set(
+                Notice(
+                    "nats_bucket_recreated",
+                    f"{line}: the master steps down, and a new master is elected",
+                )
+            )
         if key == plain and self._is_on_disk:
             line = (
                 f"the NATS bucket {self._subjects.bucket} accepts any key name, so even hosts "
@@ -359,11 +377,14 @@ class LeaseStore:
             )
             how = as_operator(f"kv del {self._subjects.bucket}")
             warnings.set(
-                "open",
-                f"{line}. Hint: delete the bucket {how}, and Supvisors recreates it correctly",
+                Notice(
+                    "nats_bucket_open",
+                    line,
+                    f"delete the bucket {how}, and Supvisors recreates it correctly",
+                ),
             )
         else:
-            warnings.clear("open")
+            warnings.clear("nats_bucket_open")
         self._key = key
 
     def _check_bucket(self, bucket: _Config) -> None:
@@ -375,19 +396,22 @@ class LeaseStore:
                 "the master lease"
             )
             warnings.set(
-                "bucket",
-                f"{line}, so there is no master. Hint: delete the bucket "
-                f"{as_operator(f'kv del {name}')}, and Supvisors recreates it on disk",
+                Notice(
+                    "nats_stream_unsafe",
+                    f"{line}, so there is no master",
+                    f"delete the bucket {as_operator(f'kv del {name}')}, and Supvisors recreates "
+                    "it on disk",
+                    f"KV_{name}",
+                ),
             )
         elif bucket.num_replicas < REPLICAS:
             warnings.set(
-                "bucket",
                 _too_few_replicas(
                     "the master lease", f"KV_{name}", bucket, "leaves the cluster without a master"
                 ),
             )
         else:
-            warnings.clear("bucket")
+            warnings.clear("nats_stream_unsafe", f"KV_{name}")
 
     async def _find_or_create(self, what: str, config: dict[str, Any]) -> ApiResponse | None:
         """Return a stream's description, creating the stream if it is missing.
@@ -408,10 +432,17 @@ class LeaseStore:
         except StoreError as error:
             since_s = self._failing_s.setdefault(what, time.monotonic())
             if time.monotonic() >= since_s + PATIENCE_S:
-                connection.warnings.set(what, f"the NATS servers cannot store {what} ({error})")
+                connection.warnings.set(
+                    Notice(
+                        "nats_cannot_store",
+                        f"the NATS servers cannot store {what} ({error})",
+                        "check that a majority of the servers run with JetStream",
+                        name,
+                    )
+                )
             return None
         self._failing_s.pop(what, None)
-        connection.warnings.clear(what)
+        connection.warnings.clear("nats_cannot_store", name)
         return found
 
     def _config(self, name: str, subject: str) -> dict[str, Any]:
@@ -429,10 +460,15 @@ class LeaseStore:
         return {**config, **limits, "discard": "old", "duplicate_window": DUPLICATE_WINDOW_NS}
 
 
-def _too_few_replicas(what: str, stream: str, config: _Config, consequence: str) -> str:
+def _too_few_replicas(what: str, stream: str, config: _Config, consequence: str) -> Notice:
     """Return the warning and hint for a stream that has too few replicas."""
     line = f"{what} has {config.num_replicas} of {REPLICAS} replicas"
-    return f"{line}, so the loss of one server {consequence}. Hint: {replicas_hint(stream)}"
+    return Notice(
+        "nats_stream_unsafe",
+        f"{line}, so the loss of one server {consequence}",
+        replicas_hint(stream),
+        stream,
+    )
 
 
 def replicas_hint(stream: str) -> str:

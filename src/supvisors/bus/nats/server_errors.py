@@ -15,6 +15,7 @@ from typing import Final
 from nats import errors
 
 from supvisors.bus.recent import RECENT_S
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 
 _DENIED: Final = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"', re.I)
@@ -25,6 +26,9 @@ _USERS_HINT: Final = (
     "servers"
 )
 WARNINGS_MAX: Final = 8
+_MORE: Final = Notice(
+    "nats_more", "further NATS problems are not shown", "fix the listed ones first"
+)
 #: Explanations of the errors that can be recognised only by their text, by regular expression.
 _EXPLANATIONS: Final = {
     "authorization|authentication": (
@@ -131,55 +135,59 @@ def describe_connection_error(error: Exception, *, is_presenting_certificate: bo
     return next(known, text or type(error).__name__)
 
 
-def _denial(error: Exception, action: str) -> str:
-    """Return a warning if the error denies `action` (`publish` or `subscription`), else ''."""
+def _denial(error: Exception, action: str) -> Notice | None:
+    """Return a warning if the error denies `action` (`publish` or `subscription`)."""
     denied = _DENIED.search(str(error))
     if denied is None or denied[1].lower() != action:
-        return ""
+        return None
     text = "publish on" if action == "publish" else "subscribe to"
     subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
-    return f"the NATS server does not let this host {text} {subject}. Hint: {_USERS_HINT}"
+    return Notice(
+        "nats_denied",
+        f"the NATS server does not let this host {text} {subject}",
+        _USERS_HINT,
+        subject,
+    )
 
 
 def subscription_denial(error: Exception) -> str:
     """Return a warning if the error is a denied subscription, else ''."""
-    return _denial(error, "subscription")
+    return str(_denial(error, "subscription") or "")
 
 
 class NatsWarnings:
-    """The current warnings about NATS, with at most one of each kind."""
+    """The current warnings about NATS, with at most one for each code and item."""
 
     def __init__(self, log: Log) -> None:
         self._log = log
-        #: by kind: the message, and the monotonic time at which it expires
-        self._active: dict[str, tuple[str, float]] = {}
+        #: by code and item: the warning, and the monotonic time at which it expires
+        self._active: dict[tuple[str, str], tuple[Notice, float]] = {}
 
     @property
     def denied(self) -> str:
         """The first current warning about a missing permission, or '' if there is none."""
-        return next((line for line in self.lines() if line.endswith(_USERS_HINT)), "")
+        return next((str(each) for each in self.current() if each.code == "nats_denied"), "")
 
     def handle_error(self, error: errors.Error) -> None:
         """Add a warning if an error from nats-py means that this host may not publish a subject."""
-        if line := _denial(error, "publish"):
-            self.set(line, line)
+        if warning := _denial(error, "publish"):
+            self.set(warning)
 
-    def set(self, kind: str, line: str) -> None:
-        """Show a warning, replacing the previous one of the same kind."""
-        shown = len(self.lines()) - ("more" in self._active)
-        if kind not in self._active and shown >= WARNINGS_MAX:
-            kind = "more"
-            line = "further NATS problems are not shown. Hint: fix the listed ones first"
-        if kind not in self._active:
-            self._log.write("warn", "NATS problem", [("message", line)])
-        self._active[kind] = line, time.monotonic() + RECENT_S
+    def set(self, warning: Notice) -> None:
+        """Show a warning, replacing the previous one with the same code and item."""
+        shown = sum(each is not _MORE for each in self.current())
+        if (warning.code, warning.item) not in self._active and shown >= WARNINGS_MAX:
+            warning = _MORE
+        if (warning.code, warning.item) not in self._active:
+            self._log.write("warn", "NATS problem", [("message", str(warning))])
+        self._active[warning.code, warning.item] = warning, time.monotonic() + RECENT_S
 
-    def clear(self, kind: str) -> None:
-        """Remove the warning of this kind, because its cause is gone."""
-        self._active.pop(kind, None)
+    def clear(self, code: str, item: str = "") -> None:
+        """Remove a warning, because its cause is gone."""
+        self._active.pop((code, item), None)
 
-    def lines(self) -> list[str]:
+    def current(self) -> list[Notice]:
         """Return the warnings that have not expired."""
         now = time.monotonic()
-        self._active = {kind: entry for kind, entry in self._active.items() if now < entry[1]}
-        return [line for line, _ in self._active.values()]
+        self._active = {key: entry for key, entry in self._active.items() if now < entry[1]}
+        return [warning for warning, _ in self._active.values()]

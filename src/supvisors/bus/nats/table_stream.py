@@ -36,6 +36,7 @@ from supvisors.bus.validation import InvalidValueError, check_batch
 from supvisors.core.protocol.inputs import TableStreamRead, TableStreamWritten
 from supvisors.core.protocol.messages import Batch, Version
 from supvisors.core.protocol.outputs import ReadTableStream, WriteTableStream
+from supvisors.domain.notice import Notice
 from supvisors.storage.table_format import TableFormatError, decode_batch, encode_batch
 
 PART_BYTES_MAX: Final = 256 * 1024
@@ -99,14 +100,18 @@ class TableStream:
     def _check_config(self, info: ApiResponse) -> None:
         replica_count = min(REPLICAS, self._connection.server_count)
         if info.config.storage == "file" and info.config.num_replicas >= replica_count:
-            self._connection.warnings.clear("table")
+            self._connection.warnings.clear("nats_stream_unsafe", self._name)
             return
         is_on_disk = info.config.storage == "file"
         hint = replicas_hint(self._name) if is_on_disk else self._deletion_hint()
         self._connection.warnings.set(
-            "table",
-            f"the NATS stream {self._name} is not stored on the disks of {replica_count} servers, "
-            f"so a server failure can lose the assignment table. Hint: {hint}",
+            Notice(
+                "nats_stream_unsafe",
+                f"the NATS stream {self._name} is not stored on the disks of {replica_count} "
+                "servers, so a server failure can lose the assignment table",
+                hint,
+                self._name,
+            ),
         )
 
     def _deletion_hint(self) -> str:

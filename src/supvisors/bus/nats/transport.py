@@ -27,6 +27,7 @@ from supvisors.bus.session import UNKNOWN
 from supvisors.bus.validation import ADDRESS_NAME
 from supvisors.core.protocol.inputs import NatsLink
 from supvisors.core.protocol.messages import Heartbeat
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 
 #: The most peers that a director accepts.
@@ -239,7 +240,7 @@ class NatsTransport(NetworkTransport):
             self._session.drop(self._session.address, "larger than the NATS server's max_payload")
             line = f"a message of {len(data)} bytes exceeds the NATS server's max_payload of {most}"
             self.connection.warnings.set(
-                "payload", f"{line}. Hint: raise max_payload, and restart the servers"
+                Notice("nats_payload_too_large", line, "raise max_payload, and restart the servers")
             )
         elif not self.connection.publish(subject, data, headers):
             self._session.drop(self._session.address, "the NATS server is too slow")

@@ -25,16 +25,18 @@ from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.protocol.inputs import RemovalReported
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
+from supvisors.domain.notice import Notice, as_hint
 from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.system.connection_inspector import can_identify_peers
 from supvisors.system.log import Log
 
 _REFUSED: Final = "rejected because of their key"
 _DISCONNECTED: Final = "connections cut"
-_UNENCRYPTED: Final = (
+_UNENCRYPTED: Final = Notice(
+    "bus_unencrypted",
     "agents communicate without encryption, and this operating system cannot identify the user of "
-    "a connection, so any local user can send commands. Hint: run 'supvisors keys init' and "
-    "exchange the public keys"
+    "a connection, so any local user can send commands",
+    "run 'supvisors keys init' and exchange the public keys",
 )
 _WITHOUT_KEYS: Final = (
     "agents communicate without keys, which works only on this machine and only for root and the "
@@ -85,11 +87,11 @@ class ZmqEngine:
         self._peers = dict.fromkeys(peer.name for peer in peers)
         self._removal_timers: dict[str, asyncio.TimerHandle] = {}
         #: by address, why this host cannot connect to it
-        self._unlinked: dict[str, str] = {}
+        self._unlinked: dict[str, Notice] = {}
         #: new peers that are not linked yet because our own port is in use
         self._pending: dict[str, Endpoint] = {}
         #: by address, the change of its key that has failed and is retried, and the error
-        self._unsaved_keys: dict[str, tuple[Callable[[], None], str]] = {}
+        self._unsaved_keys: dict[str, tuple[Callable[[], None], KeysError]] = {}
         self._security = CurveSecurity(context, keys[0], own.name, log) if keys else None
         self._authenticator: LocalUserAuthenticator | None = None
         self._checks_users = keys is None and can_identify_peers()
@@ -123,7 +125,7 @@ class ZmqEngine:
             )
             self._log.write("info", reason, facts)
         elif self._keys is None:
-            self._log.write("warn", _UNENCRYPTED)
+            self._log.write("warn", str(_UNENCRYPTED))
 
     def table_stream(self, operation: TableStreamOutput) -> None:
         """Fail, because the assignment table is stored in JetStream only in NATS mode."""
@@ -187,7 +189,7 @@ class ZmqEngine:
         try:
             write()
         except KeysError as error:
-            self._unsaved_keys[name] = write, str(error)
+            self._unsaved_keys[name] = write, error
             if not has_failed:
                 facts = [("address", name), ("why", error)]
                 self._log.write(
@@ -231,24 +233,29 @@ class ZmqEngine:
         except NotLoopbackError:
             self._fail(
                 peer.name,
-                "it is on another machine, and connections between machines require keys. Hint: "
+                "it is on another machine, and connections between machines require keys",
                 "create keys on every host, and restart the agents",
             )
         except BusPortInUseError as error:
             if peer.name not in self._pending:
                 self._pending[peer.name] = peer
                 why = f"another process is using port {error.port} (retrying automatically)"
-                self._fail(peer.name, f"{why}; 'ss -ltnp sport = :{error.port}' shows it")
+                self._fail(peer.name, why, f"'ss -ltnp sport = :{error.port}' shows it")
         else:
             if self._pending.pop(peer.name, None) is not None:
                 del self._unlinked[peer.name]
 
-    def _fail(self, name: str, why: str) -> None:
-        self._unlinked[name] = (
-            f"{name} was added to the cluster, but this host cannot connect to it, because {why}"
+    def _fail(self, name: str, why: str, hint: str) -> None:
+        self._unlinked[name] = Notice(
+            "host_not_linked",
+            f"{name} was added to the cluster, but this host cannot connect to it, because {why}",
+            hint,
+            name,
         )
         self._log.write(
-            "warn", "cannot connect to a newly added host", [("address", name), ("why", why)]
+            "warn",
+            "cannot connect to a newly added host",
+            [("address", name), ("why", why), ("hint", hint)],
         )
 
     def _remove_peer(self, name: str) -> None:
@@ -262,22 +269,33 @@ class ZmqEngine:
 
     # Warnings
 
-    def shared_warnings(self) -> list[str]:
+    def shared_warnings(self) -> list[Notice]:
         """Return warnings about unbound ports, missing or unsaved keys, and unlinked hosts."""
         known = self._keys.peers if self._keys is not None else self._peers
         lacking = (
-            f"this host has no key for {name} and cannot connect to it. Hint: run 'supvisors keys "
-            f"show' on that host, then 'supvisors keys add {name} KEY' here"
+            Notice(
+                "key_missing",
+                f"this host has no key for {name} and cannot connect to it",
+                f"run 'supvisors keys show' on that host, then 'supvisors keys add {name} KEY' "
+                "here",
+                name,
+            )
             for name in self._peers
             if name not in known
         )
         unsaved = (
-            f"the new key of {name} could not be saved yet, and the agent keeps retrying: {error}"
+            Notice(
+                "key_not_saved",
+                f"the new key of {name} could not be saved yet, and the agent keeps retrying: "
+                f"{error.file}: {error.problem}",
+                as_hint(error.hint),
+                name,
+            )
             for name, (_, error) in self._unsaved_keys.items()
         )
         return [*self.bus.bind_warnings(), *unsaved, *lacking, *self._unlinked.values()]
 
-    def peer_warnings(self) -> dict[str, str]:
+    def peer_warnings(self) -> dict[str, Notice]:
         """Return, by address, a warning about each peer whose host name does not resolve."""
         return self.bus.lookup_warnings()
 
@@ -285,7 +303,7 @@ class ZmqEngine:
         """Return a note if agents communicate without keys."""
         return (_WITHOUT_KEYS,) if self._authenticator is not None else ()
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Notice]:
         """Return warnings if local users cannot be identified, or connections were rejected.
 
         Connections that this agent has closed recently are reported too.
@@ -293,12 +311,21 @@ class ZmqEngine:
         is_open = self._peers and self._keys is None and self._authenticator is None
         warnings = [_UNENCRYPTED] if is_open else []
         return warnings + [
-            f"{count} connections were {_REFUSED}: 'supervisorctl tail supvisors' shows the keys "
-            "and how to fix this"
+            Notice(
+                "key_rejected",
+                f"{count} connections were {_REFUSED}",
+                "'supervisorctl tail supvisors' shows the keys and how to fix this",
+                owner,
+            )
             if what == _REFUSED
-            else f"{count} connections from {owner} to the agent's internal ports were closed "
-            "because that user is not allowed. Hint: if the connections come from another agent, "
-            "give all agents keys or run them as the same user"
+            else Notice(
+                "user_rejected",
+                f"{count} connections from {owner} to the agent's internal ports were closed "
+                "because that user is not allowed",
+                "if the connections come from another agent, give all agents keys or run them as "
+                "the same user",
+                owner,
+            )
             for owner, what, count in self._recent
         ]
 

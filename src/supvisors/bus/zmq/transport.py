@@ -36,6 +36,7 @@ from supvisors.bus.zmq.sockets import (
     disconnect_sender,
 )
 from supvisors.core.protocol.messages import Heartbeat
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 
 #: SUB sockets filter by prefix. Short heartbeats are marked by a leading space, which is valid
@@ -120,23 +121,30 @@ class ZmqTransport(NetworkTransport):
         for number, peer in enumerate(self._peers.values()):
             self._link(peer, number // LINKS_AT_ONCE * LINKS_PAUSE_S)
 
-    def bind_warnings(self) -> list[str]:
+    def bind_warnings(self) -> list[Notice]:
         """Return a warning if our ports are not bound at the moment."""
         own = self._local.endpoint
         return [
-            f"other hosts cannot connect to this agent (retrying automatically): it cannot listen "
-            f"on {own.host}:{port} ({listener.problem}). Hint: check the address with 'ip address' "
-            f"and the port with 'ss -ltnp sport = :{port}'"
+            Notice(
+                "bus_not_listening",
+                "other hosts cannot connect to this agent (retrying automatically): it cannot "
+                f"listen on {own.host}:{port} ({listener.problem})",
+                f"check the address with 'ip address' and the port with 'ss -ltnp sport = :{port}'",
+            )
             for listener, port in ((self._publisher, own.port), (self._requests, own.request_port))
             if listener is not None and listener.problem
         ][:1]
 
-    def lookup_warnings(self) -> dict[str, str]:
+    def lookup_warnings(self) -> dict[str, Notice]:
         """Return, by address, a warning about each peer whose host name does not resolve."""
         return {
-            name: f"cannot connect to {name} (retrying automatically): its host name "
-            f"{self._peers[name].host} does not resolve ({link.lookup_error}). Hint: add the name "
-            "to DNS or /etc/hosts, or correct address_list"
+            name: Notice(
+                "host_name_unresolved",
+                f"cannot connect to {name} (retrying automatically): its host name "
+                f"{self._peers[name].host} does not resolve ({link.lookup_error})",
+                "add the name to DNS or /etc/hosts, or correct address_list",
+                name,
+            )
             for name, link in self._links.items()
             if link.lookup_error
         }

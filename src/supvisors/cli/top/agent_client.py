@@ -37,7 +37,7 @@ _WRONG_AGENT: Final = (
 _NO_RESPONSE_YET: Final = "the agent has not responded yet"
 _EMPTY_SUMMARY: Final = SummaryBody(
     address="", stream="", rules="", master="", quorum=False,
-    plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
+    plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[], warning_details=[],
     cluster_health="Down", application_health={}, problems=[], managed=[], copies={},
     application_copies={},
 )  # fmt: skip

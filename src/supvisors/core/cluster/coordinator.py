@@ -305,7 +305,7 @@ class Coordinator:
             return False
         if self.leadership.master is None:
             return self.membership.assembled and not self.has_quorum
-        return self.leadership.leads and self.table.problem != ""
+        return self.leadership.leads and self.table.problem is not None
 
     def recover(self) -> None:
         """Force this host to become the master, on an operator's request.

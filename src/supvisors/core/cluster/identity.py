@@ -29,6 +29,7 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.domain.model import Topology
+from supvisors.domain.notice import Notice
 
 #: A claimant is a duplicate once the holder has been alive in this many ticks beside it. Fewer
 #: could be the last messages of a machine that has just been restarted.
@@ -156,7 +157,7 @@ class NameHolders:
             self._probed = tuple(probed)
             self._outbox.emit(ProbeHolders(self._probed))
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield a warning for each machine that uses a host name that another machine owns."""
         for name, claims in sorted(self._claims.items()):
             peer = self._addresses.peer(name)
@@ -284,7 +285,7 @@ class NameHolders:
             facts = ("address", name), ("ip", response.claimant.ip)
             self._outbox.note("a new supervisord has taken over a host name", *facts)
         else:
-            why = explain(name, response)
+            why = str(explain(name, response))
             self._outbox.note("two machines use one host name", ("why", why), level="warn")
 
 
@@ -390,13 +391,17 @@ class OwnName:
         self._is_duplicate |= self.objection.decision == "in_use"
         if before is None or before.decision != self.objection.decision:
             why = explain(self._local.name, self.objection)
-            self._outbox.note("this machine cannot use its host name", ("why", why), level="warn")
+            self._outbox.note(
+                "this machine cannot use its host name", ("why", str(why)), level="warn"
+            )
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield warnings about machines, including this one, that use another's host name."""
         name = self._local.name
         if self.objection is not None:
-            yield f"this machine is excluded from the cluster: {explain(name, self.objection)}"
+            why = explain(name, self.objection)
+            title = f"this machine is excluded from the cluster: {why.title}"
+            yield Notice("machine_excluded", title, why.hint)
             return
         if self._against_other is not None and self._is_fresh(self._against_other[1]):
             yield explain(name, self._against_other[0])
@@ -469,7 +474,7 @@ def _sent_last_heartbeat(address: Address, machine: Machine) -> bool:
     return latest is not None and latest.run == machine.run
 
 
-def explain(name: str, response: NameResponse) -> str:
+def explain(name: str, response: NameResponse) -> Notice:
     """Return why a machine may not use a host name, and what an operator can do about it."""
     assert response.holder is not None, "a name without a holder is granted"
     holder = _describe(response.holder, response.claimant)
@@ -477,18 +482,25 @@ def explain(name: str, response: NameResponse) -> str:
     problem = f"the name {name} belongs to the supervisord at {holder}"
     ignored = f"so the machine at {claimant}, which uses the same name, is ignored"
     if response.decision == "checking":
-        return (
+        return Notice(
+            "name_being_checked",
             f"{problem}, {ignored} until it is known whether that supervisord is still running. "
-            "This takes a few seconds"
+            "This takes a few seconds",
+            item=name,
         )
     if response.decision == "in_use":
-        return (
-            f"{problem}, which is running, {ignored}. Hint: shut down supervisord at {claimant}, "
-            "which also stops any programs that run there, or give that machine a name of its own"
+        return Notice(
+            "name_in_use",
+            f"{problem}, which is running, {ignored}",
+            f"shut down supervisord at {claimant}, which also stops any programs that run there, "
+            "or give that machine a name of its own",
+            name,
         )
-    return (
-        f"{problem}, which does not respond but may come back, {ignored}. Hint: if {holder} is "
-        f"gone for good, run 'supvisors cluster replace {name}' on a director"
+    return Notice(
+        "name_holder_silent",
+        f"{problem}, which does not respond but may come back, {ignored}",
+        f"if {holder} is gone for good, run 'supvisors cluster replace {name}' on a director",
+        name,
     )
 
 

@@ -19,6 +19,7 @@ from supvisors.core.state.address import SETTLED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.address_table import AddressTable
 from supvisors.domain.model import AddressState
+from supvisors.domain.notice import Notice
 
 #: When two masters meet: the ticks for counting their followers, and for deciding which one stays.
 COUNT_TICKS: Final = 1.2
@@ -319,7 +320,7 @@ class Leadership:
         """The current master's name, run ID and epoch, or None if there is no master."""
         return self.vote if self.master is not None else None
 
-    def why_no_master(self, count: int, voter_count: int, quorum: int) -> str:
+    def why_no_master(self, count: int, voter_count: int, quorum: int) -> Notice:
         """Return a message for operators that explains why there is no master.
 
         Args:
@@ -332,37 +333,47 @@ class Leadership:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
         can_recover = count > 0 or self._directors.may_lead(self._local.name)
         if self.vote is None and count < quorum and can_recover and not waited:
-            return (
-                f"no quorum: only {count} of {voter_count} hosts can be reached and "
-                f"{quorum} are needed, so there is no master, and automatic starts and failover "
-                "are suspended. Hint: bring the missing hosts back. If they are switched off, run "
-                "'supvisors cluster recover' to continue without them"
+            return Notice(
+                "no_quorum",
+                f"no quorum: only {count} of {voter_count} hosts can be reached and {quorum} are "
+                "needed, so there is no master, and automatic starts and failover are suspended",
+                "bring the missing hosts back. If they are switched off, run 'supvisors cluster "
+                "recover' to continue without them",
             )
         if self.vote is None and self._directors.voters and not waited:
-            return (
+            return Notice(
+                "directors_unreachable",
                 f"no master: this host cannot reach any of the {'core' if core else 'directors'} "
-                f"({', '.join(self._directors.voters)}), the hosts that can become master. Hint: "
-                "check those hosts and the network"
+                f"({', '.join(self._directors.voters)}), the hosts that can become master",
+                "check those hosts and the network",
             )
         if self.vote is None:
-            return f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
+            return Notice(
+                "awaiting_hosts", f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
+            )
         voted = self.vote.address
         if voted == self._local.name:
             others = [a.name for a in self._addresses if self._votes_otherwise(a)]
-            return (
+            return Notice(
+                "election_split",
                 f"no master: this host is a candidate for master, but {', '.join(others)} voted "
-                "for another candidate, and the two candidates have no working connection. Hint: "
-                "check the network"
+                "for another candidate, and the two candidates have no working connection",
+                "check the network",
             )
         if any(peer.heartbeat is not None and peer.heartbeat.follows for peer in self._addresses):
             return self.why_cut_off(voted)
-        return f"no master: the election is in progress, and this host has voted for {voted}"
+        return Notice(
+            "election_in_progress",
+            f"no master: the election is in progress, and this host has voted for {voted}",
+        )
 
-    def why_cut_off(self, master: str) -> str:
+    def why_cut_off(self, master: str) -> Notice:
         """Return a message for operators about a master that only the other hosts can reach."""
-        return (
+        return Notice(
+            "master_unreachable",
             f"no master: the other hosts follow {master} as their master, but this host cannot "
-            f"reach it. Hint: check the network link between {self._local.name} and {master}"
+            "reach it",
+            f"check the network link between {self._local.name} and {master}",
         )
 
     def _me(self, has_quorum: bool) -> Voter:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import astuple, replace
 from math import isfinite
 from typing import Final
 
@@ -16,6 +16,7 @@ from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.protocol.messages import AbsentPeer, Digests
 from supvisors.core.state.address import NEVER, Address
 from supvisors.domain.model import AddressState, HealthLevel
+from supvisors.domain.notice import Notice
 
 #: How long the warning about a dropped message is shown.
 RECENT_S: Final = 60.0
@@ -51,10 +52,14 @@ def diagnose(
         return
     if coordinator.roster.has_left:
         yield Finding(
-            f"{local.name} was removed from the cluster and no longer starts processes "
-            "automatically. It cannot see or control the other hosts. Hint: run 'supvisors cluster "
-            f"leave' on this host, or add it again with 'supvisors cluster add {local.name}' on a "
-            "director"
+            Notice(
+                "host_removed",
+                f"{local.name} was removed from the cluster and no longer starts processes "
+                "automatically. It cannot see or control the other hosts",
+                "run 'supvisors cluster leave' on this host, or add it again with 'supvisors "
+                f"cluster add {local.name}' on a director",
+                subject=f"host:{local.name}",
+            )
         )
         return
     if coordinator.leadership.master is None:
@@ -62,7 +67,7 @@ def diagnose(
     elif not (coordinator.directors.is_member or coordinator.has_quorum):
         reason = "the master cannot reach enough hosts, so it starts nothing"
         title = "The cluster has no quorum"
-        yield Finding("", ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
+        yield Finding(None, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
     if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
         yield from _about_peers(coordinator, digests, now)
 
@@ -71,7 +76,7 @@ def _no_master(coordinator: Coordinator) -> Finding:
     # `recover_quorum` is not offered: only an operator can know that hosts are lost for good.
     warning = why_no_master(coordinator)
     title = "The cluster has no master"
-    reason = warning.removeprefix("no master: ")
+    reason = str(warning).removeprefix("no master: ")
     return Finding(warning, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
 
 
@@ -83,7 +88,8 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
     for peer in membership.peers:
         if peer.state is AddressState.RUNNING:
             ours = _comparable(peer, coordinator, digests)
-            yield from map(Finding, _about_running(peer, membership, names, ours, now))
+            warnings = _about_running(peer, membership, names, ours, now)
+            yield from (Finding(each.about(f"host:{peer.name}")) for each in warnings)
         elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
             yield _about_agent(agents[peer.name], peer.liveness.received_s, now)
         elif not peer.is_orphaned:  # reported with the processes
@@ -91,7 +97,13 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
             yield from map(_abandoned, found) if peer.liveness.is_abandoned else found
         yield from map(Finding, _reported_by(peer))
     for name, why_not in coordinator.enrolment.rejected.items():
-        yield Finding(f"{name} has a NATS credential but cannot join the cluster: {why_not}")
+        yield Finding(
+            Notice(
+                "host_cannot_join",
+                f"{name} has a NATS credential but cannot join the cluster: {why_not}",
+                item=name,
+            )
+        )
     for name, count in sorted(membership.dropped.items()):
         if now >= membership.dropped_s[name] + RECENT_S:
             continue
@@ -99,50 +111,66 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
         if entry is not None and entry.removed:
             if coordinator.lease is not None:  # elsewhere, it is disconnected in a few seconds
                 yield Finding(
-                    f"{name} was removed from the cluster but is still connected to NATS. Hint: "
-                    f"revoke its credential, or run 'supvisors cluster add {name}' to let it return"
+                    Notice(
+                        "removed_host_connected",
+                        f"{name} was removed from the cluster but is still connected to NATS",
+                        f"revoke its credential, or run 'supvisors cluster add {name}' to let it "
+                        "return",
+                        name,
+                    )
                 )
         else:
             yield Finding(
-                f"{count} messages from {name} were dropped because that host is isolated or is "
-                "not in address_list"
+                Notice(
+                    "messages_dropped",
+                    f"{count} messages from {name} were dropped because that host is isolated or "
+                    "is not in address_list",
+                    item=name,
+                )
             )
 
 
-def _reported_by(peer: Address) -> Iterator[str]:
+def _reported_by(peer: Address) -> Iterator[Notice]:
     """Yield a peer's own warnings, which for a CHECKING host may explain why it cannot join."""
     if peer.state in (AddressState.RUNNING, AddressState.CHECKING) and peer.heartbeat is not None:
         for warning in peer.heartbeat.warnings[:WARNINGS_MAX]:
-            yield f"at {peer.name}: {warning[:WARNING_LENGTH_MAX]}"
+            code, title, hint, item, subject = (
+                text[:WARNING_LENGTH_MAX] for text in astuple(warning)
+            )
+            subject = subject or f"host:{peer.name}"
+            yield Notice(code, f"at {peer.name}: {title}", hint, f"{item}@{peer.name}", subject)
 
 
-def why_no_master(coordinator: Coordinator) -> str:
+def why_no_master(coordinator: Coordinator) -> Notice:
     """Return why this host has no master, and what an operator can do about it."""
     if coordinator.own_name.is_suspended:
         return next(coordinator.own_name.warnings())
     membership = coordinator.membership
     lease = coordinator.lease
     if membership.is_nats_down:
-        return (
-            "no master: no NATS server responds, so automatic starts and failover are suspended. "
-            "Hint: check the NATS servers and the network"
+        return Notice(
+            "no_nats_server",
+            "no master: no NATS server responds, so automatic starts and failover are suspended",
+            "check the NATS servers and the network",
         )
     if coordinator.awaits_roster and coordinator.quorum.may_elect(membership.present):
-        return (
+        return Notice(
+            "roster_lost",
             "no master: this host has lost its list of hosts, and reaches none of those that its "
-            f"keys or its table name ({', '.join(coordinator.roster.missing[:NAMES_MAX])}). Hint: "
+            f"keys or its table name ({', '.join(coordinator.roster.missing[:NAMES_MAX])})",
             "copy roster.json, and directors.json if it exists, from the state_dir of a director, "
             "then run 'supervisorctl restart supvisors'. If those hosts are gone for good, run "
-            "'supvisors cluster recover'"
+            "'supvisors cluster recover'",
         )
     if coordinator.directors.is_member:
         return _why_member_has_no_master(coordinator)
     if lease is not None and lease.seen is not None and lease.excludes_us:
-        return (
+        return Notice(
+            "not_a_director",
             "no master: this host's 'directors' option names it as a director, but the cluster's "
-            f"directors are {', '.join(lease.seen.directors)}, and it follows none of them. Hint: "
+            f"directors are {', '.join(lease.seen.directors)}, and it follows none of them",
             "run 'supvisors cluster promote' for this host on one of them. If they are all lost "
-            "for good, run 'supvisors cluster recover' here"
+            "for good, run 'supvisors cluster recover' here",
         )
     if lease is None or not coordinator.has_quorum or not membership.assembled:
         voters = coordinator.quorum.voters
@@ -150,31 +178,37 @@ def why_no_master(coordinator: Coordinator) -> str:
         count = membership.present.count_in(voters)
         return coordinator.leadership.why_no_master(count, len(voters), size)
     if lease.seen is not None and lease.seen.holder:
-        return (
+        return Notice(
+            "lease_not_expired",
             f"no master: {lease.seen.holder} was the last master; another host takes over "
             f"{TTL_S:.0f} s after the old master last renewed its lease in NATS, provided that a "
-            "majority of the NATS servers respond"
+            "majority of the NATS servers respond",
         )
-    return (
-        "no master: no host holds the master lease. Hint: check that a majority of the NATS "
-        "servers are running with JetStream enabled"
+    return Notice(
+        "lease_not_held",
+        "no master: no host holds the master lease",
+        "check that a majority of the NATS servers are running with JetStream enabled",
     )
 
 
-def _why_member_has_no_master(coordinator: Coordinator) -> str:
+def _why_member_has_no_master(coordinator: Coordinator) -> Notice:
     membership = coordinator.membership
     for peer in filter(membership.is_usable, membership.peers):
         if peer.heartbeat is not None and peer.heartbeat.follows and peer.heartbeat.vote:
             return coordinator.leadership.why_cut_off(peer.heartbeat.vote.address)
     if membership.usable:
-        return (
+        return Notice(
+            "directors_without_master",
             "no master: none of the reachable directors (hosts that can become master) is the "
-            "master. Hint: run 'supvisors status' on one of them to see why"
+            "master",
+            "run 'supvisors status' on one of them to see why",
         )
     names = coordinator.directors.names_text
-    return (
-        f"no master: this host cannot reach any of the directors ({names}), the "
-        "hosts that can become master. Hint: check those hosts and the network"
+    return Notice(
+        "directors_unreachable",
+        f"no master: this host cannot reach any of the directors ({names}), the hosts that can "
+        "become master",
+        "check those hosts and the network",
     )
 
 
@@ -199,7 +233,7 @@ def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Diges
 
 def _about_running(
     peer: Address, membership: Membership, running: set[str], digests: Digests, now: float
-) -> Iterator[str]:
+) -> Iterator[Notice]:
     unreachable_s = now - peer.liveness.received_s
     relay = peer.liveness.relay
     if relay is not None:
@@ -210,36 +244,43 @@ def _about_running(
             if isfinite(left_s)
             else ""
         )
-        yield (
+        yield Notice(
+            "host_relayed",
             f"{peer.name} has been unreachable from this host for {unreachable_s:.0f} s, but "
-            f"{relay} can reach it and forwards its state{end}. Hint: check the network from "
-            f"{peer.name} to this host"
+            f"{relay} can reach it and forwards its state{end}",
+            f"check the network from {peer.name} to this host",
         )
     elif peer.heartbeat is not None and peer.heartbeat.leaving == "agent":
-        yield (
+        yield Notice(
+            "agent_exited",
             f"the agent on {peer.name} exited {format_duration(unreachable_s)} ago and has not "
-            "come back yet. Hint: unless it is being restarted, run 'supervisorctl start "
-            "supvisors' on that host"
+            "come back yet",
+            "unless it is being restarted, run 'supervisorctl start supvisors' on that host",
         )
     elif not membership.is_usable(peer):
-        yield (
+        yield Notice(
+            "one_way_link",
             f"{peer.name} does not receive this host's heartbeats, although its own heartbeats "
-            f"arrive here. Hint: check the network from this host to {peer.name}"
+            "arrive here",
+            f"check the network from this host to {peer.name}",
         )
     ahead_ms = peer.ahead_ms
     if ahead_ms > AHEAD_MS or ahead_ms < -BEHIND_MS:
         side = "ahead of" if ahead_ms > 0 else "behind"
-        yield (
-            f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock. "
-            "Hint: synchronise both clocks with the same time server"
+        yield Notice(
+            "clock_skew",
+            f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock",
+            "synchronise both clocks with the same time server",
         )
     if peer.heartbeat is not None:
         yield from _differences(peer.name, peer.heartbeat.digests, digests)
         for fence in peer.heartbeat.fences:
             if fence.fenced and fence.address in running:
-                yield (
-                    f"{peer.name} has fenced {fence.address}, which this host sees as RUNNING. "
-                    f"Hint: run 'supvisors unfence {fence.address}' on {peer.name}"
+                yield Notice(
+                    "fence_differs",
+                    f"{peer.name} has fenced {fence.address}, which this host sees as RUNNING",
+                    f"run 'supvisors unfence {fence.address}' on {peer.name}",
+                    fence.address,
                 )
 
 
@@ -257,33 +298,40 @@ def _about_missing(
     mark_absent = action(f"Mark {name} as switched off", "absent", name=name)
     match peer.state:
         case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
-            warning = (
-                f"{name} has fenced this host, so the two are isolated from each other. Hint: run "
-                f"'supvisors unfence' with this host's name on {name}"
+            warning = Notice(
+                "fenced_by_peer",
+                f"{name} has fenced this host, so the two are isolated from each other",
+                f"run 'supvisors unfence' with this host's name on {name}",
             )
-            yield _host_down(name, "isolated", warning, warning)
+            yield _host_down(name, "isolated", warning, str(warning))
         case AddressState.ISOLATING | AddressState.ISOLATED:
             yield _about_fenced(peer, membership)
         case AddressState.CHECKING:
             since = format_duration(now - peer.liveness.checking_s)
-            warning = (
-                f"{name} is CHECKING for {since}: waiting for its process list. Hint: if this "
-                "persists, run 'supervisorctl tail supvisors' on both hosts to see why"
+            warning = Notice(
+                "host_joining",
+                f"{name} is CHECKING for {since}: waiting for its process list",
+                "if this persists, run 'supervisorctl tail supvisors' on both hosts to see why",
             )
             cause = ProblemCause.HOST_JOINING
             title = f"{name} is joining"
-            yield Finding(warning, cause, f"host:{name}", title, warning, HealthLevel.PROGRESSING)
+            yield Finding(
+                warning, cause, f"host:{name}", title, str(warning), HealthLevel.PROGRESSING
+            )
         case _ if absences.has_left(name):
-            warning = (
-                f"{name} is {peer.state.name}: its supervisord was shut down. Hint: start "
-                "supervisord on that host. If the host is meant to stay off, run "
-                f"'supvisors absent {name}' to clear this warning"
+            warning = Notice(
+                "host_shut_down",
+                f"{name} is {peer.state.name}: its supervisord was shut down",
+                "start supervisord on that host. If the host is meant to stay off, run 'supvisors "
+                f"absent {name}' to clear this warning",
             )
             reason = "its supervisord was shut down. Start it again, unless it is meant to stay off"
             yield _host_down(name, "down", warning, reason, mark_absent)
         case _ if not absences.is_absent(name):
             check = "that the host, its supervisord and its network are up"
-            warning = f"{name} is {peer.state.name}: {silence}. Hint: check {check}"
+            warning = Notice(
+                "host_silent", f"{name} is {peer.state.name}: {silence}", f"check {check}"
+            )
             yield _host_down(name, "down", warning, f"{silence}. Check {check}", mark_absent)
 
 
@@ -293,7 +341,7 @@ def _abandoned(down: Finding) -> Finding:
     The warning about it is reported with the processes.
     """
     risk = "Its supervisord died, so programs that it left running may now run twice"
-    return down._replace(warning="", reason=f"{down.reason}. {risk}")
+    return down._replace(warning=None, reason=f"{down.reason}. {risk}")
 
 
 def _about_fenced(peer: Address, membership: Membership) -> Finding:
@@ -301,15 +349,17 @@ def _about_fenced(peer: Address, membership: Membership) -> Finding:
     by = next((f for f in membership.fences.all() if f.address == name), None)
     who = f"fenced by {by.by or 'an operator'}" if by is not None else "fenced"
     how = f"{who} because it stopped responding" if by is not None and by.auto else who
-    warning = (
-        f"{name} is {peer.state.name}: {how}. Hint: run 'supvisors unfence {name}' to let it rejoin"
+    warning = Notice(
+        "host_fenced",
+        f"{name} is {peer.state.name}: {how}",
+        f"run 'supvisors unfence {name}' to let it rejoin",
     )
     reason = f"it was {how}, and cannot rejoin until it is unfenced"
     unfence = [action(f"Unfence {name}", "unfence", name=name)] if by and by.fenced else []
     return _host_down(name, "fenced", warning, reason, *unfence)
 
 
-def _host_down(name: str, state: str, warning: str, reason: str, *actions: Action) -> Finding:
+def _host_down(name: str, state: str, warning: Notice, reason: str, *actions: Action) -> Finding:
     cause = ProblemCause.HOST_DOWN
     title = f"{name} is {state}"
     return Finding(warning, cause, f"host:{name}", title, reason, HealthLevel.DEGRADED, actions)
@@ -324,9 +374,13 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
         case "orphaned":
             return dead_supervisord(
                 away.address,
-                f"the supervisord on {away.address} died without stopping its programs, and the "
-                f"agent on that host is unreachable. The process states of {away.address} {age}. "
-                "Hint: start supervisord on that host, and check the network to that host",
+                Notice(
+                    "supervisord_died",
+                    f"the supervisord on {away.address} died without stopping its programs, and "
+                    f"the agent on that host is unreachable. The process states of {away.address} "
+                    f"{age}",
+                    "start supervisord on that host, and check the network to that host",
+                ),
             )
         case "stopped":
             how = "stopped by an operator"
@@ -340,42 +394,50 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
         case _:
             how = "running but unreachable"
             hint = "check the network to that host"
-    warning = (
+    warning = Notice(
+        "agent_down",
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
-        f"process states {age}. Hint: {hint}"
+        f"process states {age}",
+        hint,
     )
     subject = f"host:{away.address}"
     title = f"The agent on {away.address} is down"
-    return Finding(warning, ProblemCause.AGENT_DOWN, subject, title, warning, HealthLevel.DEGRADED)
+    return Finding(
+        warning, ProblemCause.AGENT_DOWN, subject, title, str(warning), HealthLevel.DEGRADED
+    )
 
 
-def dead_supervisord(name: str, warning: str) -> Finding:
+def dead_supervisord(name: str, warning: Notice) -> Finding:
     """Return the finding for a host whose supervisord died without stopping its programs."""
     cause = ProblemCause.SUPERVISORD_DIED
     title = f"The supervisord on {name} died"
-    return Finding(warning, cause, f"host:{name}", title, warning, HealthLevel.DEGRADED)
+    return Finding(warning, cause, f"host:{name}", title, str(warning), HealthLevel.DEGRADED)
 
 
-def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
+def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[Notice]:
     if theirs.version and ours.version and theirs.version != ours.version:
-        yield (
-            f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}. Hint: "
-            "upgrade the host with the older version, then restart its supervisord"
+        yield Notice(
+            "version_differs",
+            f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}",
+            "upgrade the host with the older version, then restart its supervisord",
         )
     for field, what, which in (
         ("addresses", "address_list", _differing_order(theirs, ours)),
         ("settings", "cluster-wide options", _differing_options(name, theirs, ours)),
     ):
         if getattr(theirs, field) != getattr(ours, field):
-            yield (
-                f"{name} and this host differ in their {what}{which}. Hint: make the [supvisors] "
-                "section the same on both hosts"
+            yield Notice(
+                "configuration_differs",
+                f"{name} and this host differ in their {what}{which}",
+                "make the [supvisors] section the same on both hosts",
+                field,
             )
     if theirs.rules != ours.rules:
-        yield (
-            f"{name} uses different rules from this host (checksum {theirs.rules or 'none'} "
-            f"there, {ours.rules or 'none'} here). Hint: run 'supvisors rules apply FILE' with "
-            "the newest rules file"
+        yield Notice(
+            "rules_differ",
+            f"{name} uses different rules from this host (checksum {theirs.rules or 'none'} there, "
+            f"{ours.rules or 'none'} here)",
+            "run 'supvisors rules apply FILE' with the newest rules file",
         )
 
 

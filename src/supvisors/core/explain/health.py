@@ -7,7 +7,6 @@ hosts, so they never affect the health status. See docs/health-status.md.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -24,6 +23,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
+from supvisors.domain.notice import Notice, by_id
 from supvisors.domain.patterns import OWN_GROUPS
 
 #: Further problems are combined into one.
@@ -42,8 +42,6 @@ _FAILED: Final = (HealthLevel.DEGRADED, HealthLevel.DOWN)
 _WITHOUT_MASTER: Final = frozenset({"absent", "unfence", "recover_quorum"})
 #: The words that start a reason and are not the name of a host or process.
 _OPENINGS: Final = frozenset({"it", "its", "no", "the"})
-_NO_DIGITS: Final = str.maketrans("", "", "0123456789")
-_ID_LENGTH_MAX: Final = 80
 
 
 class Health(NamedTuple):
@@ -69,6 +67,7 @@ class Problem(NamedTuple):
         key: the same for as long as the problem lasts.
         processes: those that are down come first. `more` is the number that were left out.
         warnings: the warnings that this problem combines. No other problem has them.
+        code, hint: those of the warning that explains the others. Without one, the code is `cause`.
     """
 
     key: str
@@ -79,7 +78,9 @@ class Problem(NamedTuple):
     processes: tuple[AffectedProcess, ...] = ()
     more: int = 0
     actions: tuple[Action, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
+    code: str = ""
+    hint: str = ""
 
 
 # --- the health status ---------------------------------------------------------------------
@@ -135,13 +136,13 @@ def _estimated(view: ClusterView) -> Iterator[Finding]:
     for status in view.applications:
         if status.major_failure or status.minor_failure:
             impact = HealthLevel.DOWN if status.major_failure else HealthLevel.DEGRADED
-            yield Finding("", subject=f"process:{status.application_name}:*", impact=impact)
+            yield Finding(None, subject=f"process:{status.application_name}:*", impact=impact)
     reporting = {each.address_name for each in view.addresses if each.state is AddressState.RUNNING}
     for each in view.processes:
         has_failed = each.state is ProcessState.FATAL or not each.expected_exit
         if has_failed or each.state is ProcessState.UNKNOWN or set(each.addresses) - reporting:
             subject = f"process:{each.application_name}:{each.process_name}"
-            yield Finding("", subject=subject, impact=HealthLevel.DEGRADED, is_down=has_failed)
+            yield Finding(None, subject=subject, impact=HealthLevel.DEGRADED, is_down=has_failed)
 
 
 class AlarmWatch:
@@ -204,28 +205,26 @@ def group_problems(view: ClusterView) -> tuple[Problem, ...]:
         Problem("", ProblemCause.OTHER, "", "", "", warnings=_warnings(group))
         for group in ranked[PROBLEMS_MAX:]
     ]
-    covered = {each.warning for each in diagnosed}
-    problems += other_problems(text for text in view.warnings if text not in covered)
+    covered = set(_warnings(diagnosed))
+    problems += other_problems(each for each in view.notices if each not in covered)
     if len(problems) <= PROBLEMS_MAX:
         return tuple(problems)
     rest = problems[PROBLEMS_MAX - 1 :]
     title = f"{len(rest)} more problems"
     reason = "None is more serious than those above. Run 'supvisors status' to list them all."
-    texts = tuple(text for each in rest for text in each.warnings)
-    last = Problem("other:more", ProblemCause.OTHER, "", title, reason, warnings=texts)
+    warnings = tuple(warning for each in rest for warning in each.warnings)
+    last = Problem(
+        "other:more", ProblemCause.OTHER, "", title, reason, warnings=warnings, code="more"
+    )
     return (*problems[: PROBLEMS_MAX - 1], last)
 
 
-def other_problems(warnings: Iterable[str], prefix: str = "other") -> Iterator[Problem]:
+def other_problems(warnings: Iterable[Notice], prefix: str = "other") -> Iterator[Problem]:
     """Yield a problem of the cause "other" for each distinct warning. IDs start with `prefix`."""
-    seen: Counter[str] = Counter()
-    for text in dict.fromkeys(warnings):
-        key = text.translate(_NO_DIGITS)[:_ID_LENGTH_MAX]  # counts and durations change
-        seen[key] += 1
-        title, _, hint = text.partition(". Hint: ")
-        reason = f"{hint[0].upper()}{hint[1:]}." if hint else ""
-        identity = f"{prefix}:{key}:{seen[key]}"
-        yield Problem(identity, ProblemCause.OTHER, "", title, reason, warnings=(text,))
+    for key, each in by_id(dict.fromkeys(warnings)).items():
+        reason = f"{each.hint[0].upper()}{each.hint[1:]}." if each.hint else ""
+        problem = Problem(f"{prefix}:{key}", ProblemCause.OTHER, each.subject, each.title, reason)
+        yield problem._replace(warnings=(each,), code=each.code, hint=each.hint)
 
 
 def _root(finding: Finding, down: Mapping[str, Finding]) -> Finding:
@@ -245,8 +244,8 @@ def _severity(group: Sequence[Finding]) -> tuple[int, int, str]:
     return -_RANK[worst], _ORDER[group[0].cause], group[0].subject
 
 
-def _warnings(group: Iterable[Finding]) -> tuple[str, ...]:
-    return tuple(each.warning for each in group if each.warning)
+def _warnings(group: Iterable[Finding]) -> tuple[Notice, ...]:
+    return tuple(each.warning.about(each.subject) for each in group if each.warning)
 
 
 def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
@@ -273,6 +272,8 @@ def _problem(group: Sequence[Finding], may_command: bool) -> Problem:
         max(0, len(affected) - PROCESSES_MAX),
         tuple(each for each in offered if may_command or each.command in _WITHOUT_MASTER),
         _warnings(group),
+        first.warning.code if first.warning else first.cause.value,
+        first.warning.hint if first.warning else "",
     )
 
 

@@ -45,6 +45,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     ProcessState,
 )
+from supvisors.domain.notice import Notice
 from supvisors.domain.patterns import OWN_GROUPS
 
 #: A warning names at most this many processes.
@@ -103,9 +104,12 @@ class ProcessDiagnosis:
             if address.liveness.is_abandoned and not is_absent(address.name):
                 yield dead_supervisord(
                     address.name,
-                    f"the supervisord on {address.name} died and its agent is unreachable, so "
-                    "programs that it left running may now run on another host too: start "
-                    "supervisord there again, and it will adopt them",
+                    Notice(
+                        "programs_abandoned",
+                        f"the supervisord on {address.name} died and its agent is unreachable, so "
+                        "programs that it left running may now run on another host too",
+                        "start supervisord there again, and it will adopt them",
+                    ),
                 )
             if not address.is_orphaned:
                 continue
@@ -114,8 +118,11 @@ class ProcessDiagnosis:
             what = f" (still running: {', '.join(names)})" if names else ""
             yield dead_supervisord(
                 address.name,
-                f"the supervisord on {address.name} died without stopping its programs{what}; "
-                "start supervisord there again, and it will adopt them",
+                Notice(
+                    "supervisord_died",
+                    f"the supervisord on {address.name} died without stopping its programs{what}",
+                    "start supervisord there again, and it will adopt them",
+                ),
             )
 
     def findings(
@@ -159,7 +166,7 @@ class ProcessDiagnosis:
             elif down is not None:
                 yield down
         yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
-        yield from sorted(self._crash_loops())
+        yield from sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
         yield from self._unreachable()
         yield from self._splits()
 
@@ -173,17 +180,18 @@ class ProcessDiagnosis:
             for process in in_order(self._processes.known_to(address)):
                 if address in process.present and process.group not in OWN_GROUPS:
                     cause = ProblemCause.PROCESS_FAILED
-                    found = _about(process, cause, "is unreachable", "", reason, host)
+                    found = _about(process, cause, "is unreachable", None, reason, host)
                     yield found._replace(lost_with=host, may_still_run=True)
 
     def _splits(self) -> Iterator[Finding]:
         """Yield a finding for each application that should run on one host and does not."""
         for name, places in self._views.split_applications():
             where = " and ".join(places)
-            warning = (
+            warning = Notice(
+                "application_split",
                 f"{name} is split over {where}, although its distribution keeps it together. Its "
-                f"home is {places[0]}, where all further starts go. Hint: run 'supvisors restart "
-                f"{name}' to bring it together"
+                f"home is {places[0]}, where all further starts go",
+                f"run 'supvisors restart {name}' to bring it together",
             )
             yield Finding(
                 warning,
@@ -204,26 +212,30 @@ class ProcessDiagnosis:
     ) -> Finding | None:
         """Return the finding for a process that runs nowhere, or None if that is intended."""
         name = process.namespec
-        warning = ""
+        warning = None
         is_running = application is not None and application.state is ApplicationState.RUNNING
         if not outcomes and held is None and self._needs_replicas(process):
             reason = "no host that its rule allows has the program"
-            warning = (
-                f"{name} runs nowhere, because {reason}. Hint: see 'supvisors why {name}', and "
-                "correct <addresses> in the rules"
+            warning = Notice(
+                "no_allowed_host",
+                f"{name} runs nowhere, because {reason}",
+                f"see 'supvisors why {name}', and correct <addresses> in the rules",
             )
         elif retried := [each for each in outcomes if each.status.reason in RETRIES]:
             reason = self._views.status(cluster, retried[0]).text
             warning = _keeps_failing(name)
         elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
-            warning = f"{name} is {self._state(process)}: {reason}. Hint: {found[1]}"
+            warning = Notice(
+                "process_down", f"{name} is {self._state(process)}: {reason}", found[1]
+            )
         elif is_running and held is None and any(map(self._has_quit, outcomes)):
             reason = _QUIT
-            warning = (
-                f"{name} is {self._state(process)}: {reason}. Hint: run 'supvisors start {name}', "
-                "and give it a health check so that such an exit counts as a failure. If it is a "
-                "job, set wait_exit in its rule instead"
+            warning = Notice(
+                "process_quit",
+                f"{name} is {self._state(process)}: {reason}",
+                f"run 'supvisors start {name}', and give it a health check so that such an exit "
+                "counts as a failure. If it is a job, set wait_exit in its rule instead",
             )
         elif awaited := self._awaited(process, outcomes):
             reason = self._views.status(cluster, awaited).text
@@ -300,7 +312,7 @@ class ProcessDiagnosis:
             is_unwanted = process.managed and (outcome is None or outcome.status.state in _UNWANTED)
             if host == blamed or is_unwanted or (is_single and not process.present):
                 continue
-            found = _about(process, ProblemCause.PROCESS_FAILED, "is down", "", "", host)
+            found = _about(process, ProblemCause.PROCESS_FAILED, "is down", None, "", host)
             if not is_single:
                 why = "each host runs its own copy" if process.managed else "it is not managed"
                 yield found._replace(reason=f"it is not moved, because {why}", lost_with=host)
@@ -336,9 +348,12 @@ class ProcessDiagnosis:
                 and crash_loop.is_looping(crashes, info, self._age_s(address, info.event_ns))
             ):
                 ended = history.describe_exit(info.exit)
-                warning = (
-                    f"{name} is in a crash loop on {address.name}: {ended}. Hint: run 'supvisors "
-                    f"tail {name} --stderr --address {address.name}' to see its errors"
+                warning = Notice(
+                    "crash_loop",
+                    f"{name} is in a crash loop on {address.name}: {ended}",
+                    f"run 'supvisors tail {name} --stderr --address {address.name}' to see its "
+                    "errors",
+                    address.name,
                 )
                 reason = f"it keeps crashing ({ended}). Its log may show why"
                 cause = ProblemCause.CRASH_LOOP
@@ -356,14 +371,16 @@ class ProcessDiagnosis:
         )
         age = format_duration(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
-        warning = (
+        warning = Notice(
+            "conflict",
             f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
-            "one copy. Check which copy is in service, then run 'supvisors conciliate --keep HOST "
+            "one copy",
+            "check which copy is in service, then run 'supvisors conciliate --keep HOST "
             f"{process.namespec}', or 'supvisors conciliate STRATEGY' for all conflicts. "
             f"INFANTICIDE keeps the oldest copy (on {oldest.name}), which undoes a mistaken start. "
             f"SENICIDE keeps the newest copy (on {newest.name}) and stops the one that ran before. "
-            "RESTART stops all copies and starts one. STOP stops all copies. "
-            "RUNNING_FAILURE stops all copies and applies the running_failure_strategy of the rule"
+            "RESTART stops all copies and starts one. STOP stops all copies. RUNNING_FAILURE stops "
+            "all copies and applies the running_failure_strategy of the rule",
         )
         reason = (
             f"its rule allows only one copy. The oldest runs on {oldest.name}, and the newest on "
@@ -381,7 +398,12 @@ class ProcessDiagnosis:
             yield from _misplaced(cluster, outcome) if process.managed else ()
             if outcome.status.reason is Reason.STOP_OVERDUE:
                 status = self._views.status(cluster, outcome)
-                warning = f"{name} is {self._state(process)}: {status.text}. Hint: {status.hint}"
+                warning = Notice(
+                    "stop_overdue",
+                    f"{name} is {self._state(process)}: {status.text}",
+                    status.hint,
+                    outcome.slot.replica,
+                )
                 cause = ProblemCause.STOP_OVERDUE
                 where = outcome.status.subject
                 yield _about(process, cause, "does not stop", warning, status.text, where)
@@ -413,13 +435,16 @@ class ProcessDiagnosis:
                 since = format_duration(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
                 reason = history.why(info)
-                warning = f"{name} is {state}: {reason}. Hint: {fix}"
+                warning = Notice("copy_failed", f"{name} is {state}: {reason}", fix, where)
             elif replica is not None and self._is_lacking(cluster, replica):
                 status = self._views.status(cluster, replica)
                 reason = _QUIT if self._has_quit(replica) else status.text
-                warning = (
+                warning = Notice(
+                    "copy_missing",
                     f"{name} is not running on {where}, although its rule requires a copy there: "
-                    f"{reason}. Hint: {fix}"
+                    f"{reason}",
+                    fix,
+                    where,
                 )
             else:
                 continue
@@ -537,11 +562,13 @@ def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
     return {each.status.reason for each in outcomes if each.slot.live_runs} == {Reason.RETRYING}
 
 
-def _keeps_failing(name: str, host: str = "") -> str:
+def _keeps_failing(name: str, host: str = "") -> Notice:
     """Return a warning that is the same during and between all attempts, so that it lasts."""
-    return (
-        f"{name} keeps failing{host and f' on {host}'}, and the cluster keeps trying to start it. "
-        f"Hint: run 'supvisors why {name}' to see the last error and the time of the next attempt"
+    return Notice(
+        "keeps_failing",
+        f"{name} keeps failing{host and f' on {host}'}, and the cluster keeps trying to start it",
+        f"run 'supvisors why {name}' to see the last error and the time of the next attempt",
+        host,
     )
 
 
@@ -553,8 +580,14 @@ def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
         name = slot.namespec
         fix = f"stop {name} --address {run.address}" if slot.replica else f"restart {name}"
         yield Finding(
-            f"{name} runs on {run.address}, which its rule does not allow. Hint: run 'supvisors "
-            f"{fix}' to take it off that host, or correct <addresses> in the rules"
+            Notice(
+                "process_misplaced",
+                f"{name} runs on {run.address}, which its rule does not allow",
+                f"run 'supvisors {fix}' to take it off that host, or correct <addresses> in the "
+                "rules",
+                run.address,
+                f"process:{name}",
+            )
         )
 
 
@@ -566,7 +599,7 @@ def _about(
     process: Process,
     cause: ProblemCause,
     title: str,
-    warning: str,
+    warning: Notice | None,
     reason: str,
     address: str = "",
     actions: Sequence[Action] = (),
@@ -611,7 +644,9 @@ def _failed_checks(
             fix += f", or 'supervisorctl tail supvisors' on {address.name} for the check's output"
         if health.state is HealthState.LATE:
             fix += ", or raise 'within' in its readiness check if it needs more time"
-        warning = f"{name} is {state} on {address.name}{reason}. Hint: {fix}"
+        warning = Notice(
+            "check_failed", f"{name} is {state} on {address.name}{reason}", fix, address.name
+        )
         is_late = health.state is HealthState.LATE
         title = "is not ready" if is_late else "is unhealthy"
         why = "it did not become ready in time" if is_late else "it fails its health check"
@@ -632,12 +667,13 @@ def _is_left_stopped(outcome: Outcome) -> bool:
     return is_stopped and status.reason is Reason.NONE and not outcome.slot.rule.required
 
 
-def _still_running(why: str, copies: Sequence[str]) -> str:
+def _still_running(why: str, copies: Sequence[str]) -> Notice:
     names = ", ".join(copies[:NAMES_MAX])
     if len(copies) > NAMES_MAX:
         names += f" and {len(copies) - NAMES_MAX} more"
-    return (
-        f"still running although recorded as stopped ({why}): {names}. Hint: if "
-        "'supvisors status --plans' shows no stop in progress, run 'supvisors stop' again, or "
-        "'supvisors start' to undo it"
+    return Notice(
+        "still_running",
+        f"still running although recorded as stopped ({why}): {names}",
+        "if 'supvisors status --plans' shows no stop in progress, run 'supvisors stop' again, or "
+        "'supvisors start' to undo it",
     )

@@ -25,6 +25,7 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import AddressTrigger
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Run
 
 #: The number of recent records in a snapshot, from which a peer can replay the changes it missed.
@@ -53,7 +54,7 @@ class LocalTap:
         self._outbox = shared.outbox
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_orphaned = False
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[Notice, ...] = ()
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
     def heartbeat(self, tick: LocalTick) -> None:

@@ -23,6 +23,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.domain.model import ProcessState
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import HealthState, Phase
 
 
@@ -167,7 +168,7 @@ class RequirementTracker:
             and self.is_unmet(process.namespec)
         )
 
-    def unknown_entry_warnings(self) -> Iterator[str]:
+    def unknown_entry_warnings(self) -> Iterator[Notice]:
         """Yield a warning for each entry that no host has, even while its dependents run."""
         for entry, dependents in self.index.dependents.items():
             if self._processes.find(entry) or self._processes.members(entry):
@@ -175,9 +176,13 @@ class RequirementTracker:
             if name := min(filter(self._processes.find, dependents), default=""):
                 sibling = self._processes.find(f"{application_of(name)}:{entry}")
                 fix = f"write :{entry}" if sibling else "add it to a host, or correct its name"
-                yield (
+                yield Notice(
+                    "requirement_unknown",
                     f"{name} cannot start or fail over, because it requires {entry}, which no "
-                    f"known host has. Hint: {fix} in <requires>"
+                    "known host has",
+                    f"{fix} in <requires>",
+                    entry,
+                    f"process:{name}",
                 )
 
     def describe(self, entry: str) -> str:

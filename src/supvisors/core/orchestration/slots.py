@@ -29,6 +29,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     process_index,
 )
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport
 
 
@@ -243,15 +244,17 @@ class Slots:
             self._labelled = {label: tuple(names) for label, names in found.items()}
         return self._labelled
 
-    def unknown_label_warnings(self) -> Iterator[str]:
+    def unknown_label_warnings(self) -> Iterator[Notice]:
         """Yield a warning for each label that the rules use and no host has."""
         for label in self._processes.rules.labels:
             if label not in self.labelled:
-                yield (
-                    f"the rules use the label @{label}, which no host has. Hint: if a host with "
-                    "this label has never connected, start it. Otherwise add the label to the "
-                    "option 'labels' of a host and restart that supervisord, or correct the name "
-                    "in the rules"
+                yield Notice(
+                    "label_unknown",
+                    f"the rules use the label @{label}, which no host has",
+                    "if a host with this label has never connected, start it. Otherwise add the "
+                    "label to the option 'labels' of a host and restart that supervisord, or "
+                    "correct the name in the rules",
+                    label,
                 )
 
     def _labels_of(self, host: str) -> tuple[str, ...]:

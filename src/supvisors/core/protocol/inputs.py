@@ -38,6 +38,7 @@ from supvisors.core.protocol.records import (
     RulesRecord,
 )
 from supvisors.domain.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ProgramReport
 
 
@@ -93,7 +94,7 @@ class LocalTick:
     address: str
     remote_ms: int
     local_ms: int
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     machine: Machine | None = None
 
 

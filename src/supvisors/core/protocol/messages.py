@@ -26,6 +26,7 @@ from supvisors.domain.model import (
     ProcessStatus,
     SupvisorsState,
 )
+from supvisors.domain.notice import Notice
 from supvisors.domain.runs import RunCommand
 
 
@@ -270,7 +271,7 @@ class Heartbeat:
     away: tuple[AbsentPeer, ...] = ()
     absences: tuple[Absence, ...] = ()
     probe_secret: str = ""
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     ending: ClusterStop | None = None
     peers: PeerSets | None = None
     absences_sum: int = 0

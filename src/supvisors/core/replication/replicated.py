@@ -20,6 +20,7 @@ from supvisors.core.protocol.records import DIRECTORS_KEY, DirectorRecord, Table
 from supvisors.core.replication.store import RETRY_S, Store
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.domain.notice import Notice
 
 #: A recovery skips this many epochs, to exceed those that only the lost hosts knew.
 RECOVERY_EPOCH_STEP: Final = 1000
@@ -175,13 +176,17 @@ class ReplicatedStore(Store):
             return (voters,)  # the other voters are no longer directors, as after a move to a star
         self._warn(
             "the voters had lost their quorum, and were replaced by the reachable directors",
-            "too few voters still had the assignment table, so the cluster continues with the "
-            "newest copy that it found, and recent changes may be lost. Hint: check that the right "
-            "programs are running, and repeat recent commands if necessary",
+            Notice(
+                "voters_replaced",
+                "too few voters still had the assignment table, so the cluster continues with the "
+                "newest copy that it found, and recent changes may be lost",
+                "check that the right programs are running, and repeat recent commands if "
+                "necessary",
+            ),
         )
         return (voters,)
 
-    def _explain(self) -> str:
+    def _explain(self) -> Notice:
         quorum = self._quorum
         done = self._acknowledged if self._has_batch else self._promised()
         missing = [host.name for host in self._addresses.of(quorum.voters - done)]
@@ -191,8 +196,10 @@ class ReplicatedStore(Store):
                 f"{quorum.size} of the voters must save it, and these have not: "
                 f"{', '.join(missing[:NAMES_MAX])}"
             )
-        return (
+        return Notice(
+            "table_not_committed",
             "no new starts or stops are made, because the assignment table cannot be committed: "
-            f"{cause}. Running programs are not affected. Hint: check the disks and the network of "
-            "those hosts. If they are lost for good, run 'supvisors cluster recover' on the master"
+            f"{cause}. Running programs are not affected",
+            "check the disks and the network of those hosts. If they are lost for good, run "
+            "'supvisors cluster recover' on the master",
         )

@@ -30,6 +30,7 @@ from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.domain.notice import Notice
 
 #: The time after which a master repeats its request, until it has waited for `PATIENCE_S`.
 RETRY_S: Final = 0.25
@@ -80,7 +81,7 @@ class Store(ABC):
         self._away = NO_ADDRESSES
         self._reported: TableState | None = None
         self._fetched_s = NEVER
-        self._notice = ""
+        self._notice: Notice | None = None
         self._notice_s = NEVER
         self._led: Vote | None = None
         self._reset()
@@ -122,9 +123,9 @@ class Store(ABC):
         return self._replica.version.number if self.table.is_writable else 0
 
     @property
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Notice, ...]:
         """The warnings for operators about problems with replicating or saving the table."""
-        notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else ""
+        notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else None
         return tuple(filter(None, (self.table.problem, notice)))
 
     @property
@@ -251,7 +252,7 @@ class Store(ABC):
         table = self.table
         replica = self._replica
         now = self._clock.now
-        table.problem = ""
+        table.problem = None
         if master is None or master.heartbeat is None or epoch is None:
             table.is_current = False
             self._waiting_s = now
@@ -265,9 +266,11 @@ class Store(ABC):
         elif is_accepted:
             self._fetch(master.name, epoch)
         if now >= self._waiting_s + LAG_S:
-            table.problem = (
-                f"this host has not received the latest assignment table from the master, "
-                f"{master.name}. Hint: check the network between the two hosts"
+            table.problem = Notice(
+                "table_not_received",
+                "this host has not received the latest assignment table from the master, "
+                f"{master.name}",
+                "check the network between the two hosts",
             )
         if not is_tick:
             return
@@ -340,7 +343,7 @@ class Store(ABC):
         batch = self._batch
         self.table.step_down()
         self.table.is_current = False
-        self.table.problem = ""
+        self.table.problem = None
         if batch is not None and batch.version == self._replica.version:
             self.table.apply(batch.records)  # as on a follower, the next master decides its fate
         self._reset()
@@ -429,12 +432,12 @@ class Store(ABC):
             self.table.apply(self._batch.records)
         self.table.is_writable = True
         self.table.is_current = True
-        self.table.problem = ""
+        self.table.problem = None
         self._batch = None
         self._retry_s = None
         self._saved_states = {}
 
-    def _warn(self, reason: str, notice: str) -> None:
+    def _warn(self, reason: str, notice: Notice) -> None:
         self._outbox.note(reason, level="warn")
         self._notice = notice
         self._notice_s = self._clock.now

@@ -24,6 +24,7 @@ from supvisors.core.replication.quorum import ANY_DISK
 from supvisors.core.replication.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.domain.notice import Notice
 
 #: The stream is replaced by one snapshot when it has this many messages.
 STREAM_LENGTH_MAX: Final = 1000
@@ -113,8 +114,12 @@ class StreamStore(Store):
         if was_empty and self._is_from_nats:
             self._warn(
                 "the assignment table was missing in JetStream, and was restored",
-                "the assignment table was missing or outdated in JetStream, and was restored from "
-                "a director's copy. Hint: check why the NATS servers lost their data",
+                Notice(
+                    "table_restored",
+                    "the assignment table was missing or outdated in JetStream, and was restored "
+                    "from a director's copy",
+                    "check why the NATS servers lost their data",
+                ),
             )
         self._stored = batch.version
         self._replica.append(batch)
@@ -129,17 +134,20 @@ class StreamStore(Store):
             return
         if self._is_overdue and self._sequence is not None and self._needs_more_directors:
             missing = self._addresses.of(self._missing_directors)
-            self.table.problem = (
+            self.table.problem = Notice(
+                "table_awaits_directors",
                 "no new starts or stops are made, because JetStream does not have the assignment "
                 "table yet, and another director may have a newer copy than this one. Running "
-                "programs are not affected. Hint: start the agents of "
-                f"{', '.join(host.name for host in missing)}"
+                "programs are not affected",
+                f"start the agents of {', '.join(host.name for host in missing)}",
             )
         elif self._is_overdue:
-            self.table.problem = (
+            self.table.problem = Notice(
+                "table_not_committed",
                 "no new starts or stops are made, because the assignment table cannot be stored in "
                 f"JetStream ({self._error or 'no response yet'}). Running programs are not "
-                "affected. Hint: check the NATS servers, their disks and this host's permissions"
+                "affected",
+                "check the NATS servers, their disks and this host's permissions",
             )
         is_due = self._is_retry_due()
         if self._operation is not None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from supvisors.core.protocol.records import Deletion, Key, TableRecord, apply_records
+from supvisors.domain.notice import Notice
 
 
 class Table:
@@ -30,7 +31,7 @@ class Table:
         self.stored: dict[Key, TableRecord] = {}
         self.is_writable = False
         self.is_current = False
-        self.problem = ""
+        self.problem: Notice | None = None
         self._in_flight: dict[Key, TableRecord] = {}
         self._queued: dict[Key, TableRecord] = {}
         self._changed: dict[Key, None] = {}

@@ -246,12 +246,12 @@ class CommandConnection(TapConnection):
     ) -> None:
         super().__init__(owner, sock)
         self._received = received
-        self._warnings: list[str] = []
+        self._warnings: list[dict[str, str]] = []
 
     def line_received(self, line: dict[str, Any]) -> None:
         self._received(self, line)
 
-    def send_warnings(self, warnings: list[str]) -> None:
+    def send_warnings(self, warnings: list[dict[str, str]]) -> None:
         """Send the plugin's current warnings for `status`, if they have changed."""
         if warnings != self._warnings and self.send({"type": "warnings", "warnings": warnings}):
             self._warnings = warnings

@@ -8,7 +8,6 @@ not reported.
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Collection, Iterator
 from typing import Final
@@ -41,8 +40,6 @@ SUMMARY_LAG_MS: Final = 1_000
 RAISE_MS: Final = 3_000
 CLEAR_MS: Final = 10_000
 PENDING_MAX: Final = 1000
-#: Numbers are ignored when warnings are compared, because counts and durations change.
-_NUMBERS: Final = re.compile(r"(?<![^\s(])[0-9]+(?:\.[0-9]+)?(?![^\s),;:])")
 _WARNING: Final = "warnings "
 
 
@@ -184,11 +181,14 @@ class ClusterWatch:
         return 0
 
     def _warnings(self, now_ms: int, summary: ClusterSummary) -> Iterator[Notification]:
-        present = {_WARNING + _NUMBERS.sub("N", text): text for text in summary.warnings}
+        keys = (_WARNING + each["id"] for each in summary.warning_details)
+        present = dict(zip(keys, summary.warnings, strict=False))
         missing = (key for key in self.known if key.startswith(_WARNING) and key not in present)
         self._missing_ms = {key: self._missing_ms.get(key, now_ms) for key in missing}
         over = [key for key, since_ms in self._missing_ms.items() if now_ms >= since_ms + CLEAR_MS]
-        changes = [("CLEARED", f"resolved: {self.known.pop(key)}") for key in over]
+        # A warning that is still shown has only changed its ID, for example in an upgrade.
+        ended = [text for text in map(self.known.pop, over) if text not in summary.warnings]
+        changes = [("CLEARED", f"resolved: {text}") for text in ended]
         self._raised_ms = {key: self._raised_ms.get(key, now_ms) for key in present}
         for key, text in present.items():
             is_new = key not in self.known and now_ms >= self._raised_ms[key] + RAISE_MS

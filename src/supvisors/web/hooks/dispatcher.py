@@ -18,6 +18,7 @@ from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import HookBody
 from supvisors.config.hooks import HOOK_OPTIONS
 from supvisors.domain.model import Body
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
@@ -136,19 +137,25 @@ class HookDispatcher:
         """Return the `sent`, `failed` or `dropped` counter of each hook."""
         return {name: queue.counts[what] for name, queue in self._queues.items()}
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield the warnings to show in `supvisors status`."""
         yield from self._store.warnings
         yield from (
-            f"hook {name} is disabled by a configuration error. "
-            "Hint: run 'supvisors check' for details"
+            Notice(
+                "hook_invalid",
+                f"hook {name} is disabled by a configuration error",
+                "run 'supvisors check' for details",
+                name,
+            )
             for name in self._broken
         )
         for name, queue in self._queues.items():
             if queue.problem and (queue.backlog.waiting or queue.backlog.dropped):
-                yield (
-                    f"hook {name} cannot deliver its messages. Hint: run 'supvisors hooks list' "
-                    "for details"
+                yield Notice(
+                    "hook_failing",
+                    f"hook {name} cannot deliver its messages",
+                    "run 'supvisors hooks list' for details",
+                    name,
                 )
 
     async def test(self, name: str) -> None:

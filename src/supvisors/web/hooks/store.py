@@ -16,6 +16,7 @@ import msgspec
 
 from supvisors.api.control_socket import as_json
 from supvisors.base.files import read_whole
+from supvisors.domain.notice import Notice, unwritable
 from supvisors.system.atomic_file import make_directory, write_file
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import StreamId, parse_id
@@ -59,7 +60,7 @@ class HookStore:
         self._writing = threading.Lock()
         self.state = self._load()
         self._saved = as_json(self.state)
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[Notice, ...] = ()
 
     def changed(self) -> None:
         """Schedule a save."""
@@ -106,10 +107,7 @@ class HookStore:
                     "until it is saved, a restart of the HTTP server can repeat or lose hook "
                     "messages"
                 )
-                self.warnings = (
-                    f"{self._path} cannot be written ({error.strerror}). Hint: free some disk "
-                    f"space, or make the file writable; {cost}",
-                )
+                self.warnings = (unwritable(self._path, error, cost),)
             else:
                 self._saved = data
                 self.warnings = ()

@@ -11,6 +11,7 @@ import ssl
 
 from supvisors.config import ConfigError
 from supvisors.config.http import HttpSettings
+from supvisors.domain.notice import Notice
 from supvisors.system.log import Log
 from supvisors.web.startup import ConfSection, load_tls
 
@@ -30,7 +31,7 @@ class Certificate:
         self._settings = settings
         self._log = log
         self.context = context
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[Notice, ...] = ()
         self._stamps: list[tuple[int, int] | None] = []
 
     def refresh(self) -> None:
@@ -43,10 +44,12 @@ class Certificate:
             self.context = load_tls(self._section, self._settings)
             self.warnings = ()
         except ConfigError as error:
-            self.warnings = (
+            effect = (
                 "the HTTP server cannot load the new TLS certificate and still uses the old "
-                f"certificate: {error}",
+                "certificate"
+                ""
             )
+            self.warnings = tuple(each.notice("tls_not_loaded", effect) for each in error.problems)
             self._log.write(
                 "warn",
                 "cannot load the new TLS certificate; keeping the old one",
