@@ -10,7 +10,7 @@ from functools import cache
 from types import NoneType, UnionType
 from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
-from supvisors.bus.validation import NUMBER_MAX
+from supvisors.core.protocol.limits import NUMBER_MAX
 
 #: Boundary values that a hostile peer might try.
 EXTREMES: Final = (0, 1, 2**31, 2**53 - 1, 2**53, NUMBER_MAX - 1, NUMBER_MAX)

@@ -23,7 +23,7 @@ from supvisors.bus.codec import (
     StreamRequest,
     TablePart,
 )
-from supvisors.bus.validation import CODE_MAX, NUMBER_MAX, PUBLISHED_MAX
+from supvisors.bus.validation import CODE_MAX
 from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -34,6 +34,7 @@ from supvisors.core.protocol.inputs import (
     StreamRecord,
     SupervisordLeaving,
 )
+from supvisors.core.protocol.limits import NUMBER_MAX, PUBLISHED_MAX
 from supvisors.core.protocol.messages import (
     Backup,
     Call,

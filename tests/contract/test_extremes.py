@@ -25,7 +25,6 @@ from supvisors.bus.codec import (
     StreamRequest,
     TablePart,
 )
-from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -37,6 +36,7 @@ from supvisors.core.protocol.inputs import (
     StreamRecord,
     SupervisordLeaving,
 )
+from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.messages import (
     Absence,
     Backup,

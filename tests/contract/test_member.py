@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from supvisors.bus.codec import CallEnvelope, HistoryReply, RecordEnvelope, SnapshotReply
-from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.plausibility import WAIT_MAX_S
 from supvisors.core.protocol.inputs import (
     GroupAdded,
@@ -19,6 +18,7 @@ from supvisors.core.protocol.inputs import (
     ProcessChanged,
     ReportsChanged,
 )
+from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.messages import (
     Absence,
     Call,

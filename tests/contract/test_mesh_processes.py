@@ -14,13 +14,13 @@ from pathlib import Path
 import pytest
 
 from supvisors.bus import token_bucket
-from supvisors.bus.validation import NAME_LENGTH_MAX
 from supvisors.core.protocol.inputs import (
     GroupsReset,
     HeartbeatReceived,
     SnapshotReceived,
     StreamRecordReceived,
 )
+from supvisors.core.protocol.limits import NAME_LENGTH_MAX
 from supvisors.domain.model import ProcessInfo, ProcessState
 from tests.contract.drivers import TIMEOUT_S, Agent, MeshDriver, make_snapshot
 from tests.ports import internal_port

@@ -6,7 +6,6 @@ import time
 
 import pytest
 
-from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.plausibility import (
     CENTURY_NS,
     DAY_NS,
@@ -14,6 +13,7 @@ from supvisors.core.plausibility import (
     is_plausible_counter,
     is_plausible_timestamp,
 )
+from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.protocol.records import Cause, DesiredState
 

@@ -6,8 +6,8 @@ import pytest
 
 from supvisors.bus.codec import REQUEST_BYTES_MAX, STREAM_BYTES_MAX, Codec
 from supvisors.bus.table_channel import TableChannel
-from supvisors.bus.validation import NAME_LENGTH_MAX, NUMBER_MAX
 from supvisors.core.protocol.inputs import TableMessageReceived
+from supvisors.core.protocol.limits import NAME_LENGTH_MAX, NUMBER_MAX
 from supvisors.core.protocol.messages import (
     NO_VERSION,
     Batch,

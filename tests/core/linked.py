@@ -6,6 +6,8 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+import msgspec
+
 from supvisors.bus.validation import check_snapshot
 from supvisors.core import ClusterView, Core, CoreOptions, Policy
 from supvisors.core.protocol.inputs import (
@@ -237,7 +239,9 @@ class LinkedCluster:
             case FetchStream(address, _, _, None, had) if address in peers and node.asks:
                 asked = self.nodes[address]
                 if (snapshot := asked.core.peer_list(address, had)) is not None:
-                    check_snapshot(snapshot)
+                    check_snapshot(
+                        msgspec.json.decode(msgspec.json.encode(snapshot), type=type(snapshot))
+                    )
                     self._queue.append((name, SnapshotReceived(address, asked.boot, snapshot)))
             case SendCall(address, call) if address in peers:
                 self._queue.append((address, CallReceived(name, call)))

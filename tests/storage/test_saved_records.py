@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.protocol.inputs import Started
+from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, StateFile
@@ -25,3 +25,11 @@ def test_saved_records_with_an_implausibly_high_timestamp_or_generation_are_skip
     StateFile(str(tmp_path), ABSENCES).save(absences)
     started = SavedRecords(str(tmp_path), Log()).load({})
     assert started == Started(fences[:1], drains[:1], {}, absences[:1])
+
+
+def test_saved_fence_that_would_make_peers_reject_every_heartbeat_is_not_loaded(
+    tmp_path: Path,
+) -> None:
+    StateFile(str(tmp_path), FENCES).save((Fence("", 1, True, "alpha"),))
+    assert SavedRecords(str(tmp_path), Log()).load({}).fences == ()
+    assert (tmp_path / FENCES.damaged_name).exists()

@@ -17,17 +17,13 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.bus.validation import (
-    PUBLISHED_MAX,
     InvalidValueError,
     check_call,
     check_heartbeat,
-    check_hosts,
     check_name_message,
-    check_names,
     check_range,
     check_record,
     check_replay,
-    check_replay_request,
     check_snapshot,
 )
 from supvisors.core.protocol.inputs import (
@@ -39,6 +35,12 @@ from supvisors.core.protocol.inputs import (
     ReportsChanged,
     StreamRecord,
     SupervisordLeaving,
+)
+from supvisors.core.protocol.limits import (
+    PUBLISHED_MAX,
+    Count,
+    Name,
+    PublishedCount,
 )
 from supvisors.core.protocol.messages import (
     Call,
@@ -107,9 +109,9 @@ class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick
         sent_ms: POSIX time on the sender's clock.
     """
 
-    boot: str
-    seq: int
-    sent_ms: int
+    boot: Name
+    seq: Count
+    sent_ms: PublishedCount
     heartbeat: Heartbeat
 
 
@@ -132,10 +134,10 @@ class StreamRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="ask"):
         had: the hosts that a snapshot may omit, or None for a complete snapshot.
     """
 
-    number: int
-    address: str
+    number: Count
+    address: Name
     boot: str
-    after: int | None = None
+    after: Count | None = None
     had: HostSets | None = None
 
 
@@ -152,18 +154,18 @@ class RecordsReply(msgspec.Struct, frozen=True):
 class SnapshotReply(msgspec.Struct, frozen=True, tag_field="kind", tag="list"):
     """A response with a host's process states, current up to record `seq` of agent run `boot`."""
 
-    number: int
-    address: str
-    boot: str
-    seq: int
+    number: Count
+    address: Name
+    boot: Name
+    seq: Count
     peer_list: PeerSnapshot
 
 
 class NothingYet(msgspec.Struct, frozen=True, tag_field="kind", tag="not yet"):
     """The response to a fetch if the agent does not know the processes of that host yet."""
 
-    number: int
-    address: str
+    number: Count
+    address: Name
 
 
 class CallEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="call"):
@@ -210,21 +212,21 @@ class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
         data: JSON, which `agent/relay/messages.py` decodes.
     """
 
-    number: int
+    number: Count
     data: msgspec.Raw
 
 
 class RelayReply(msgspec.Struct, frozen=True, tag_field="kind", tag="relayed"):
     """A director's JSON response to the member's `RelayRequest` that has the same `number`."""
 
-    number: int
+    number: Count
     data: msgspec.Raw
 
 
 class TablePart(msgspec.Struct, frozen=True, tag_field="kind", tag="table"):
     """Part `index` of a message about the assignment table that was split into `count` parts."""
 
-    number: int
+    number: Count
     index: int
     count: int
     data: bytes
@@ -277,16 +279,16 @@ class _AnyRecord(
 
 
 class _RecordForm(msgspec.Struct, frozen=True, tag_field="kind", tag="record"):
-    boot: str
+    boot: Name
     seq: int
     record: _AnyRecord
 
 
 class _RecordsForm(msgspec.Struct, frozen=True, tag_field="kind", tag="records"):
-    number: int
-    address: str
-    boot: str
-    after: int
+    number: Count
+    address: Name
+    boot: Name
+    after: Count
     records: tuple[_AnyRecord, ...]
 
 
@@ -446,56 +448,21 @@ def _record(form: _AnyRecord) -> StreamRecord:
 
 def _validated(form: _Form) -> Envelope:
     match form:
-        case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
-            check_names("boot", boot)
-            check_range(seq)
-            check_range(sent_ms, maximum=PUBLISHED_MAX)
-            check_heartbeat(heartbeat)
-            return form
         case _RecordForm(boot, seq, record):
-            check_names("boot", boot)
             check_range(seq - 1)  # the first one is 1
             return RecordEnvelope(boot, seq, _record(record))
+        case _RecordsForm(number, address, boot, after, records):
+            return RecordsReply(number, address, boot, after, tuple(map(_record, records)))
+        case HeartbeatEnvelope():
+            check_heartbeat(form.heartbeat)
+        case SnapshotReply():
+            check_snapshot(form.peer_list)
         case CallEnvelope(call):
             check_call(call)
-            return form
-        case CallResultEnvelope(answer):
-            check_names("the call ID", answer.call_id)
-            return form
         case ClaimEnvelope(message) | DecisionEnvelope(message):
             check_name_message(message)
-            return form
-        case HistoryRequest(query):
-            check_replay_request(query)
-            return form
         case HistoryReply(history):
             check_replay(history)
-            return form
-        case RelayRequest() | RelayReply() | TablePart():
-            check_range(form.number)
-            if isinstance(form, TablePart):
-                check_range(form.index, form.count - form.index - 1, maximum=TABLE_PARTS_MAX)
-            return form
-        case _:
-            return _validated_fetch(form)
-
-
-def _validated_fetch(form: StreamRequest | _RecordsForm | SnapshotReply | NothingYet) -> Envelope:
-    check_range(form.number)
-    check_names("address", form.address)
-    match form:
-        case StreamRequest(after=after, had=had):
-            check_range(after or 0)
-            check_hosts(had)
-            return form
-        case _RecordsForm(number, address, boot, after, records):
-            check_names("boot", boot)
-            check_range(after)
-            return RecordsReply(number, address, boot, after, tuple(map(_record, records)))
-        case SnapshotReply(boot=boot, seq=seq, peer_list=peer_list):
-            check_names("boot", boot)
-            check_range(seq)
-            check_snapshot(peer_list)
-            return form
-        case NothingYet():
-            return form
+        case TablePart():
+            check_range(form.index, form.count - form.index - 1, maximum=TABLE_PARTS_MAX)
+    return form

@@ -1,8 +1,8 @@
-"""Validates the values in an envelope, beyond the type checks of decoding.
+"""Validates a decoded message, beyond the limits on its fields (`core/protocol/limits.py`).
 
-Numbers are counts or timestamps, so they must be non-negative and fit in 63 bits. Names must not be
-empty, unless the field's own docstring allows that. Texts that are stored with every event must be
-short. Each check raises `InvalidValueError` for a value that a correct agent never sends.
+Besides the checks that compare fields, this module limits the values that come from a supervisord
+or its configuration. A host checks these before it sends them, and must be able to load them from
+its own files even if peers reject them. Each check raises `InvalidValueError`.
 """
 
 from __future__ import annotations
@@ -22,6 +22,12 @@ from supvisors.core.protocol.inputs import (
     StreamRecord,
     TapRecord,
 )
+from supvisors.core.protocol.limits import (
+    NAME_LENGTH_MAX,
+    NUMBER_MAX,
+    PEER_TEXT_LENGTH_MAX,
+    PUBLISHED_MAX,
+)
 from supvisors.core.protocol.messages import (
     ActionWithNames,
     ActionWithOneName,
@@ -31,10 +37,8 @@ from supvisors.core.protocol.messages import (
     Call,
     EventHistory,
     Heartbeat,
-    HistoryQuery,
     HostLost,
     HostRecovered,
-    HostSets,
     LargeCall,
     NameClaim,
     NameMessage,
@@ -44,12 +48,9 @@ from supvisors.core.protocol.messages import (
     TableState,
     TableUpdate,
     Version,
-    Vote,
 )
 from supvisors.core.protocol.records import (
-    ApplicationRecord,
     Assignment,
-    ClusterRecord,
     DesiredState,
     DirectorRecord,
     HostRecord,
@@ -60,10 +61,7 @@ from supvisors.core.protocol.records import (
 )
 from supvisors.domain.model import (
     DIRECTORS_MAX,
-    LABEL_LENGTH_MAX,
-    LABELS_MAX,
     PID_STATES,
-    TEXT_LENGTH_MAX,
     ConciliationStrategy,
     ExitFacts,
     ProcessInfo,
@@ -82,18 +80,8 @@ from supvisors.domain.runs import (
 )
 from supvisors.storage.table_format import has_valid_ip
 
-NUMBER_MAX: Final = 2**63 - 1
-#: The limits of the event interface (wire/README.md). A client rejects a whole snapshot or page if
-#: one number exceeds them. `CODE_MAX` applies to process IDs, exit codes and signals.
-PUBLISHED_MAX: Final = 2**53 - 1
+#: The limit of the event interface for process IDs, exit codes and signals.
 CODE_MAX: Final = 2**31 - 1
-#: The length limit of any name, in characters.
-NAME_LENGTH_MAX: Final = 1_000
-#: The length limit of a text about a process. Agents truncate Supervisor's texts to a quarter of
-#: it.
-PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
-#: A set of addresses as `core/state/address_set.py` encodes it, for up to 100,000 hosts.
-_ADDRESS_SET: Final = re.compile(r"[0-9]{1,5}(,[0-9]{1,5}){0,7}|x[0-9a-f]{1,25000}")
 #: An address or host name, as `config/addresslist.py` accepts it.
 ADDRESS_NAME: Final = re.compile(r"\w[\w.-]{0,252}|[0-9a-f:.]*:[0-9a-f:.]{1,43}")
 #: A MAC address, or '' for none. A tunnel has an IP address in its place.
@@ -139,26 +127,8 @@ def check_process_names(what: str, *names: str) -> None:
         raise InvalidValueError(f"{what} contains a colon")
 
 
-def check_address_sets(*texts: str) -> None:
-    """Reject strings that are neither empty nor an encoded set of addresses."""
-    for each in texts:
-        if each and _ADDRESS_SET.fullmatch(each) is None:
-            raise InvalidValueError(f"{each[:40]!r} is not a valid set of hosts")
-
-
 def check_heartbeat(heartbeat: Heartbeat) -> None:
     """Raise `InvalidValueError` if a peer's heartbeat has an invalid name or number."""
-    check_range(
-        heartbeat.number,
-        heartbeat.grace_s,
-        heartbeat.followed_epoch,
-        heartbeat.absences_sum,
-        heartbeat.desired_version,
-    )
-    check_range(heartbeat.table_batch, *heartbeat.roster or ())
-    check_range(heartbeat.lease_s, maximum=SELF_FENCE_MAX_S)
-    check_range(heartbeat.directors_stamp)
-    _check_labels(heartbeat.labels)
     if heartbeat.directors is not None:
         check_names("the list of directors", *(heartbeat.directors.names or [""]))
         _check_directors(heartbeat.directors)
@@ -166,32 +136,10 @@ def check_heartbeat(heartbeat: Heartbeat) -> None:
         _check_endpoint(*heartbeat.endpoint)
     if heartbeat.machine is not None:
         _check_machine(heartbeat.machine)
-    if heartbeat.reachable or heartbeat.running or heartbeat.unknown:
-        check_names(
-            "a host name in a heartbeat",
-            *heartbeat.reachable,
-            *heartbeat.running,
-            *heartbeat.unknown,
-        )
-    if (sets := heartbeat.peers) is not None:
-        check_address_sets(sets.unreachable, sets.late, sets.not_running, sets.silent, sets.unknown)
-    if heartbeat.vote is not None:
-        _check_vote(heartbeat.vote)
-    check_names("the name of a removed host", *heartbeat.removed)
-    for fence in heartbeat.fences:
-        check_range(fence.generation)
-        check_names("the name of a fenced host", fence.address)
     if heartbeat.ending is not None:
         cause = heartbeat.ending.cause
         check_names("the request ID of a shutdown or restart", cause.request or cause.strategy)
         check_range(heartbeat.ending.cause.timestamp, heartbeat.ending.cause.at_a_time)
-    for absence in heartbeat.absences:
-        check_range(absence.stamp)
-        check_names(
-            "the name of a host marked as absent, or of the user who marked it",
-            absence.address,
-            absence.by,
-        )
 
 
 def check_name_message(message: NameMessage) -> None:
@@ -206,19 +154,7 @@ def check_name_message(message: NameMessage) -> None:
         raise InvalidValueError("a name without a holder cannot be denied")
 
 
-def _check_host_record(record: HostRecord) -> None:
-    _check_labels(record.labels)
-    if record.machine is not None:
-        _check_machine(record.machine)
-
-
-def _check_labels(labels: tuple[str, ...]) -> None:
-    if len(labels) > LABELS_MAX or not all(0 < len(each) <= LABEL_LENGTH_MAX for each in labels):
-        raise InvalidValueError("a host has too many labels, or one that is empty or too long")
-
-
 def _check_machine(machine: Machine) -> None:
-    check_names("the ID of a supervisord", machine.run)
     check_range(machine.port, maximum=PORT_MAX)
     if not has_valid_ip(machine) or not _MAC_ADDRESS.fullmatch(machine.hardware):
         raise InvalidValueError("the IP address or MAC address of a machine is invalid")
@@ -226,7 +162,6 @@ def _check_machine(machine: Machine) -> None:
 
 def check_call(call: Call) -> None:
     """Validate a remote call, including the fields that its action requires."""
-    check_names("the call ID or agent ID", call.call_id, call.agent_boot)
     if call.action in ("start", "stop", "tail"):
         check_names("the process name in a remote call", call.namespec)
     if (call.action == "request") != (call.request is not None):
@@ -243,9 +178,6 @@ def check_call(call: Call) -> None:
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
-    check_range(call.heartbeat, call.timeout_s)
-    if call.leader is not None:
-        _check_vote(call.leader)
 
 
 def _check_run_command(call: Call) -> None:
@@ -264,9 +196,6 @@ def _check_run_command(call: Call) -> None:
 
 def _check_request(request: Request) -> None:
     """Validate an operator's request."""
-    check_range(request.at_a_time)
-    check_names("a name in a request", *request.names, request.console or "none")
-    check_texts(request.pattern)
     if request.action not in _ACTIONS_BY_NAME_COUNT[min(len(request.names), 2)]:
         raise InvalidValueError(
             f"wrong number of names ({len(request.names)}) for {request.action}"
@@ -305,12 +234,8 @@ def _check_documents(request: Request) -> None:
 
 def check_backup(backup: Backup) -> None:
     """Validate a backup of the cluster's state."""
-    check_range(backup.cluster_id, backup.taken_ns)
     for entry in backup.roster:
         _check_entry(entry)
-    for fence in backup.fences:
-        check_range(fence.generation)
-        check_names("the name of a fenced host", fence.address)
     for record in backup.desired:
         check_desired(record)
     for assignment in backup.completed:
@@ -321,23 +246,16 @@ def check_backup(backup: Backup) -> None:
 
 def _check_entry(entry: RosterEntry) -> None:
     """Validate a roster entry. Its name must be safe to use in file names and NATS subjects."""
-    check_range(entry.slot, entry.stamp)
-    check_names(
-        "the public key of a listed host, or the name of the user who listed it",
-        entry.key or "none",
-        entry.by or "nobody",
-    )
     _check_endpoint(entry.host, entry.port)
     if ADDRESS_NAME.fullmatch(entry.name) is None:
         raise InvalidValueError(f"{entry.name[:40]!r} is not a valid name for a host")
 
 
 def _check_directors(record: DirectorRecord) -> None:
-    check_range(record.stamp)
     if len(record.names) > DIRECTORS_MAX or len(set(record.names)) < len(record.names):
         raise InvalidValueError("the list of directors is too long, or names a host twice")
     for each in record.directors:
-        _check_entry(RosterEntry(each.name, 0, each.host, each.port, each.key))
+        _check_entry(RosterEntry(each.name, 0, each.host, each.port))
 
 
 def _check_endpoint(host: str, port: int) -> None:
@@ -345,18 +263,10 @@ def _check_endpoint(host: str, port: int) -> None:
         raise InvalidValueError(f"{host[:40]!r} and {port} are not a valid host and port")
 
 
-def check_hosts(hosts: HostSets | None) -> None:
-    """Raise `InvalidValueError` if the encoded sets of lost and silent hosts are malformed."""
-    if hosts is not None:
-        check_address_sets(hosts.lost, hosts.silent)
-        check_range(hosts.rules_timestamp)
-
-
 def check_snapshot(peer_list: PeerSnapshot) -> None:
     """Raise `InvalidValueError` if a peer's list of process states has an invalid value."""
     check_host_programs(peer_list)
     check_range(peer_list.tap_seq, peer_list.tap_number, maximum=PUBLISHED_MAX)
-    check_hosts(peer_list.left_out)
     for entry in peer_list.roster:
         _check_entry(entry)
     check_range(peer_list.reports_seq, maximum=PUBLISHED_MAX)
@@ -365,9 +275,6 @@ def check_snapshot(peer_list: PeerSnapshot) -> None:
         _check_table_record(peer_list.rules)
     for namespec in peer_list.unmet_requires:
         _check_namespec(namespec)
-    for location in peer_list.locations:
-        check_names("the program or host of a location", location.namespec, location.address)
-        check_range(location.stopped_at)
     records: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.desired)
     for record in records:
         check_record(record)
@@ -422,19 +329,8 @@ def check_desired(record: DesiredState) -> None:
         check_range(cause.timestamp, cause.at_a_time)
 
 
-def check_replay_request(query: HistoryQuery) -> None:
-    """Validate a request for past events."""
-    check_names("the host name or boot ID", query.address, query.boot)
-    check_range(query.number, query.after)
-
-
 def check_replay(history: EventHistory) -> None:
     """Validate a response with past events."""
-    check_names("the host name", history.address)
-    check_range(history.number)
-    for boot, number in history.incarnations:
-        check_names("the boot ID", boot)
-        check_range(number, maximum=PUBLISHED_MAX)
     before = 0
     for event in history.events:
         body = event.body
@@ -464,14 +360,11 @@ def check_table_message(message: TableMessage, wall_ns: int) -> None:
         return
     epoch = message.promise if isinstance(message, TableState) else message.epoch
     if epoch is not None:
-        _check_vote(epoch)
         _check_version(Version(epoch.epoch), wall_ns)
     if isinstance(message, TableUpdate):
         check_batch(message.batch, wall_ns)
     elif message.version is not None:
         _check_version(message.version, wall_ns)
-    if isinstance(message, TableState):
-        check_names("the disk ID", message.disk or "none")
 
 
 def check_batch(batch: Batch, wall_ns: int) -> None:
@@ -484,7 +377,6 @@ def check_batch(batch: Batch, wall_ns: int) -> None:
 
 
 def _check_version(version: Version, wall_ns: int) -> None:
-    check_range(version.epoch, version.number)
     if not is_plausible_counter(version.epoch, wall_ns):
         raise InvalidValueError("the epoch is too high")
 
@@ -501,24 +393,14 @@ def _check_table_record(record: TableRecord) -> None:
                 check_range(run.self_fence_s, maximum=SELF_FENCE_MAX_S)
         case DesiredState():
             check_range(record.timestamp)
-        case ApplicationRecord():
-            check_texts(record.home)
-        case ClusterRecord():
-            check_range(record.restarted_ns, record.deleted_at)
         case DirectorRecord():
             _check_directors(record)
         case RulesRecord():
-            check_range(record.timestamp, record.applied_ns)
             check_texts(record.digest, record.file)
-        case HostRecord():
-            _check_host_record(record)
+        case HostRecord(machine=Machine() as machine):
+            _check_machine(machine)
         case VoterRecord():
             check_names("the list of voters", *([host for host, _ in record.voters] or [""]))
-
-
-def _check_vote(vote: Vote) -> None:
-    check_range(vote.epoch)
-    check_names("the host name or boot ID in a vote", vote.address, vote.boot)
 
 
 def _check_tap_record(record: TapRecord) -> None:

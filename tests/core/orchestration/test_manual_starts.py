@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.protocol.inputs import MasterRequest, ReportsChanged
+from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Assignment, DesiredState, slot_key

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.bus.validation import InvalidValueError, check_address_sets
+from supvisors.core.protocol.limits import EncodedHosts
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, AddressSet
 
@@ -52,7 +53,7 @@ def test_first_returns_the_lowest_indexes(members: set[int], count: int) -> None
 @given(st.sets(st.integers(0, 999)))
 def test_parse_reverses_format(members: set[int]) -> None:
     text = set_of(members).format()
-    check_address_sets(text)
+    msgspec.convert(text, EncodedHosts)
     assert list(AddressSet.parse(text).indexes()) == sorted(members)
     assert len(text) <= 251
 
@@ -68,5 +69,5 @@ def test_small_sets_are_formatted_as_indexes_and_large_ones_in_hexadecimal(
     "text", ["x", "-1", "1,", "999999", "xg", " 1", "1\n", "1," * 8 + "1", "²"]
 )
 def test_bus_rejects_malformed_address_sets(text: str) -> None:
-    with pytest.raises(InvalidValueError):
-        check_address_sets(text)
+    with pytest.raises(msgspec.ValidationError):
+        msgspec.convert(text, EncodedHosts)

@@ -6,6 +6,16 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
+from supvisors.core.protocol.limits import (
+    Count,
+    EncodedHosts,
+    Labels,
+    LeaseSeconds,
+    Name,
+    NameOrEmpty,
+    PublishedCount,
+    Text,
+)
 from supvisors.core.protocol.records import (
     Assignment,
     Cause,
@@ -40,9 +50,9 @@ class Vote:
         boot: the incarnation of the candidate's agent. The term ends when that agent exits.
     """
 
-    epoch: int
-    address: str
-    boot: str
+    epoch: Count
+    address: Name
+    boot: Name
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +67,8 @@ class Fence:
         auto: the address was fenced because it was silent, not by an operator.
     """
 
-    address: str
-    generation: int
+    address: Name
+    generation: Count
     fenced: bool
     by: str = ""
     auto: bool = False
@@ -75,10 +85,10 @@ class Absence:
         by: the address whose agent wrote the record.
     """
 
-    address: str
+    address: Name
     absent: bool
-    stamp: int
-    by: str
+    stamp: Count
+    by: Name
 
 
 #: The timestamp that an entry from `address_list` gets once the roster has changed.
@@ -101,12 +111,12 @@ class RosterEntry:
     """
 
     name: str
-    slot: int
+    slot: Count
     host: str = ""
     port: int = 0
-    key: str = ""
-    stamp: int = 0
-    by: str = ""
+    key: NameOrEmpty = ""
+    stamp: Count = 0
+    by: NameOrEmpty = ""
     removed: bool = False
 
 
@@ -189,11 +199,11 @@ class PeerSets:
         unknown: from the master, the lost hosts whose processes it never knew.
     """
 
-    unreachable: str = ""
-    late: str = ""
-    not_running: str = ""
-    silent: str = ""
-    unknown: str = ""
+    unreachable: EncodedHosts = ""
+    late: EncodedHosts = ""
+    not_running: EncodedHosts = ""
+    silent: EncodedHosts = ""
+    unknown: EncodedHosts = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,19 +262,19 @@ class Heartbeat:
         is_rejected: a director that it cannot reach reports that it was removed from the cluster.
     """
 
-    number: int
+    number: Count
     state: SupvisorsState
     leads: bool = False
     vote: Vote | None = None
-    followed_epoch: int = 0
-    unknown: tuple[str, ...] = ()
+    followed_epoch: Count = 0
+    unknown: tuple[Name, ...] = ()
     ready: bool = False
-    reachable: tuple[str, ...] = ()
-    running: tuple[str, ...] = ()
+    reachable: tuple[Name, ...] = ()
+    running: tuple[Name, ...] = ()
     fences: tuple[Fence, ...] = ()
     digests: Digests = Digests()
     leaving: Literal["agent", "supervisord"] | None = None
-    grace_s: int = 0
+    grace_s: Count = 0
     orphaned: bool = False
     follows: bool = False
     late: tuple[str, ...] = ()
@@ -274,21 +284,21 @@ class Heartbeat:
     warnings: tuple[Notice, ...] = ()
     ending: ClusterStop | None = None
     peers: PeerSets | None = None
-    absences_sum: int = 0
-    roster: tuple[int, int] | None = None
-    desired_version: int = 0
+    absences_sum: Count = 0
+    roster: tuple[Count, Count] | None = None
+    desired_version: Count = 0
     endpoint: tuple[str, int] | None = None
-    table_batch: int = 0
+    table_batch: Count = 0
     lacks_quorum: bool = False
     is_member: bool = False
-    directors_stamp: int = 0
+    directors_stamp: Count = 0
     directors: DirectorRecord | None = None
     is_departing: bool = False
-    lease_s: int = 0
+    lease_s: LeaseSeconds = 0
     is_starting: bool = False
     machine: Machine | None = None
-    removed: tuple[str, ...] = ()
-    labels: tuple[str, ...] = ()
+    removed: tuple[Name, ...] = ()
+    labels: Labels = ()
     is_rejected: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
@@ -343,11 +353,11 @@ class HostSets:
             differs.
     """
 
-    lost: str = ""
-    silent: str = ""
+    lost: EncodedHosts = ""
+    silent: EncodedHosts = ""
     roster: bool = False
     member: str = ""
-    rules_timestamp: int = 0
+    rules_timestamp: Count = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -411,9 +421,9 @@ class Location:
         stopped_at: the timestamp at which an operator stopped that run on its host, otherwise 0.
     """
 
-    namespec: str
-    address: str
-    stopped_at: int = 0
+    namespec: Name
+    address: Name
+    stopped_at: Count = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -496,8 +506,8 @@ class Backup:
         completed: the runs that have completed and are not to be repeated.
     """
 
-    cluster_id: int
-    taken_ns: int
+    cluster_id: Count
+    taken_ns: Count
     cluster_name: str = ""
     roster: tuple[RosterEntry, ...] = ()
     directors: tuple[str, ...] = ()
@@ -531,18 +541,18 @@ class Request:
     """
 
     action: RequestAction
-    names: tuple[str, ...] = ()
+    names: tuple[Name, ...] = ()
     strategy: str = ""
     argument: str = ""
-    at_a_time: int = 1
+    at_a_time: Count = 1
     by: str = ""
     entry: RosterEntry | None = None
     address: str = ""
     operator: str = ""
     rules: RulesRecord | None = None
     backup: Backup | None = None
-    console: str = ""
-    pattern: str = ""
+    console: NameOrEmpty = ""
+    pattern: Text = ""
     is_for_all: bool = False
     keeps_arguments: bool = False
 
@@ -564,8 +574,8 @@ class Version:
         number: of the batch in that epoch, from 1.
     """
 
-    epoch: int = 0
-    number: int = 0
+    epoch: Count = 0
+    number: Count = 0
     address: str = ""
     boot: str = ""
 
@@ -629,7 +639,7 @@ class TableState:
 
     promise: Vote | None = None
     version: Version = NO_VERSION
-    disk: str = ""
+    disk: NameOrEmpty = ""
     is_lost: bool = False
 
 
@@ -678,10 +688,10 @@ class HistoryQuery:
         after: only events with a higher number are requested.
     """
 
-    number: int
-    address: str
-    boot: str
-    after: int
+    number: Count
+    address: Name
+    boot: Name
+    after: Count
 
 
 @dataclass(frozen=True, slots=True)
@@ -722,9 +732,9 @@ class EventHistory:
             last event number.
     """
 
-    number: int
-    address: str
-    incarnations: tuple[tuple[str, int], ...] = ()
+    number: Count
+    address: Name
+    incarnations: tuple[tuple[Name, PublishedCount], ...] = ()
     events: tuple[PublishedEvent, ...] = ()
 
 
@@ -771,14 +781,14 @@ class Call:
             one, and a stop applies to whichever run is active.
     """
 
-    call_id: str
+    call_id: Name
     action: RpcAction
     namespec: str
     argument: str
     leader: Vote | None
-    agent_boot: str
-    heartbeat: int
-    timeout_s: int
+    agent_boot: Name
+    heartbeat: Count
+    timeout_s: Count
     cause: str = ""
     request: Request | None = None
     desired: tuple[DesiredState, ...] = ()
@@ -799,7 +809,7 @@ class CallResult:
             and after this part.
     """
 
-    call_id: str
+    call_id: Name
     fault: str = ""
     text: str = ""
     result: str = ""

@@ -14,6 +14,13 @@ from dataclasses import MISSING, dataclass, field, fields, is_dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from supvisors.core.protocol.limits import (
+    Count,
+    Labels,
+    Name,
+    NameOrEmpty,
+    Text,
+)
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 
@@ -338,7 +345,7 @@ class ApplicationRecord:
     retry_round: int = 0
     retry_cause: Cause = NO_CAUSE
     cold_starts: int = 0
-    home: str = ""
+    home: Text = ""
 
     @property
     def key(self) -> Key:
@@ -356,7 +363,7 @@ class Machine:
         hardware: the MAC address that belongs to `ip`, or '' if the interface has none.
     """
 
-    run: str
+    run: Name
     ip: str
     port: int
     hardware: str = ""
@@ -390,7 +397,7 @@ class HostRecord:
     probe_secret: str = ""
     machine: Machine | None = None
     is_released: bool = False
-    labels: tuple[str, ...] = ()
+    labels: Labels = ()
 
     @property
     def key(self) -> Key:
@@ -412,8 +419,8 @@ class ClusterRecord:
 
     cold_starts: int = 0
     created_ns: int = 0
-    restarted_ns: int = 0
-    deleted_at: int = 0
+    restarted_ns: Count = 0
+    deleted_at: Count = 0
 
     @property
     def key(self) -> Key:
@@ -432,11 +439,11 @@ class RulesRecord:
         applied_ns: when the command was given, in POSIX ns, to compare with the times of files.
     """
 
-    timestamp: int = 0
+    timestamp: Count = 0
     data: str = field(default="", repr=False)
     digest: str = ""
     file: str = ""
-    applied_ns: int = 0
+    applied_ns: Count = 0
 
     @property
     def key(self) -> Key:
@@ -485,7 +492,7 @@ class Director:
     name: str
     host: str = ""
     port: int = 0
-    key: str = ""
+    key: NameOrEmpty = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -499,7 +506,7 @@ class DirectorRecord:
         directors: empty if the cluster has been a mesh since, so that the option applies again.
     """
 
-    stamp: int
+    stamp: Count
     directors: tuple[Director, ...]
 
     @property
