@@ -19,9 +19,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
 
-from supvisors.api import results
+if TYPE_CHECKING:  # these types take 3 ms to import, which would slow down `supvisors status`
+    from supvisors.api import results
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -30,7 +31,7 @@ _T = TypeVar("_T")
 class CommandMethods:
     """The commands as blocking methods; `docs/http-api.md` explains their parameters."""
 
-    def _call(self, name: str, *params: Any) -> Any:
+    def _call(self, name: str, *params: Any, is_slow: bool = False) -> Any:
         raise NotImplementedError
 '''
 ASYNC_HEAD = '''
@@ -68,9 +69,14 @@ def _method(spec: CommandSpec) -> str:
     needed = list(map(_declared, positional))
     optional = [_declared(each) for each in spec.parameters if each not in positional]
     signature = ", ".join(["self", *needed, *(["*", *optional] if optional else [])])
-    call = f"self._call({', '.join([repr(spec.name), *(p.name for p in spec.parameters)])})"
+    arguments = [repr(spec.name), *(each.name for each in spec.parameters)]
+    if "wait" in arguments:
+        arguments.append("is_slow=wait")
+    elif spec.is_slow:
+        arguments.append("is_slow=True")
+    call = f"self._call({', '.join(arguments)})"
     result = inspect.formatannotation(spec.result).replace("supvisors.api.", "")
-    body = call if spec.result is None else f"return cast({result}, {call})"
+    body = call if spec.result is None else f"return cast({result!r}, {call})"
     head = f"def {spec.name}({signature}) -> {result}:"
     return f'\n    {head}\n        """{spec.summary}"""\n        {body}\n'
 

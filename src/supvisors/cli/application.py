@@ -7,7 +7,7 @@ import gc
 import os
 import sys
 import traceback
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, get_type_hints
 
 import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
@@ -73,6 +73,8 @@ def load_command(name: str) -> Any:
     command = import_command(name)
     if not isinstance(command, typer.Typer):
         function = command
+        # Typer would otherwise evaluate the annotations four times.
+        function.__annotations__ = get_type_hints(function, include_extras=True)
         command = typer.Typer(add_completion=False, rich_markup_mode=None)
         command.command()(function)
     command.info.cls = _Group

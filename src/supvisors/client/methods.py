@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
 
-from supvisors.api import results
+if TYPE_CHECKING:  # these types take 3 ms to import, which would slow down `supvisors status`
+    from supvisors.api import results
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -18,52 +19,52 @@ _T = TypeVar("_T")
 class CommandMethods:
     """The commands as blocking methods; `docs/http-api.md` explains their parameters."""
 
-    def _call(self, name: str, *params: Any) -> Any:
+    def _call(self, name: str, *params: Any, is_slow: bool = False) -> Any:
         raise NotImplementedError
 
     def get_api_version(self) -> str:
         """Return the version of the API."""
-        return cast(str, self._call("get_api_version"))
+        return cast("str", self._call("get_api_version"))
 
     def get_status(self) -> results.StatusBody:
         """Return a consistent snapshot of the whole cluster."""
-        return cast(results.StatusBody, self._call("get_status"))
+        return cast("results.StatusBody", self._call("get_status"))
 
     def get_supvisors_state(self) -> results.StateBody:
         """Return the state of the cluster."""
-        return cast(results.StateBody, self._call("get_supvisors_state"))
+        return cast("results.StateBody", self._call("get_supvisors_state"))
 
     def get_master_address(self) -> str:
         """Return the name of the master, or an empty string if there is none."""
-        return cast(str, self._call("get_master_address"))
+        return cast("str", self._call("get_master_address"))
 
     def get_strategies(self) -> results.StrategiesBody:
         """Return the active and the available strategies."""
-        return cast(results.StrategiesBody, self._call("get_strategies"))
+        return cast("results.StrategiesBody", self._call("get_strategies"))
 
     def get_conflicts(self) -> list[results.ProcessBody]:
         """Return the processes that run on more hosts than their rules allow."""
-        return cast(list[results.ProcessBody], self._call("get_conflicts"))
+        return cast("list[results.ProcessBody]", self._call("get_conflicts"))
 
     def get_plans(self) -> list[results.PlanBody]:
         """Return the plans (sequences of starts and stops) in progress."""
-        return cast(list[results.PlanBody], self._call("get_plans"))
+        return cast("list[results.PlanBody]", self._call("get_plans"))
 
     def get_warnings(self) -> list[str]:
         """Return the current warnings."""
-        return cast(list[str], self._call("get_warnings"))
+        return cast("list[str]", self._call("get_warnings"))
 
     def get_summary(self) -> results.SummaryBody:
         """Return the master, start/stop plans, operator requests, conflicts and warnings."""
-        return cast(results.SummaryBody, self._call("get_summary"))
+        return cast("results.SummaryBody", self._call("get_summary"))
 
     def get_history(self, seconds: int) -> list[results.HistoryEntryBody]:
         """Return the history of host states, elections, starts, stops and commands."""
-        return cast(list[results.HistoryEntryBody], self._call("get_history", seconds))
+        return cast("list[results.HistoryEntryBody]", self._call("get_history", seconds))
 
     def get_availability(self, name: str) -> results.AvailabilityBody:
         """Return how long an application had each health status in the last 24 hours."""
-        return cast(results.AvailabilityBody, self._call("get_availability", name))
+        return cast("results.AvailabilityBody", self._call("get_availability", name))
 
     def conciliate(self, *, strategy: str = "") -> None:
         """Resolve all conflicts."""
@@ -71,23 +72,27 @@ class CommandMethods:
 
     def invite(self, *, minutes: int = 60, name: str = "") -> str:
         """Create an invitation with which one new host can join the cluster."""
-        return cast(str, self._call("invite", minutes, name))
+        return cast("str", self._call("invite", minutes, name))
 
     def apply_rules(
         self, text: str = "", *, file: str = "", dry_run: bool = False
     ) -> results.RulesBody:
         """Install a rules file on all hosts, by default the configured one."""
-        return cast(results.RulesBody, self._call("apply_rules", text, file, dry_run))
+        return cast(
+            "results.RulesBody", self._call("apply_rules", text, file, dry_run, is_slow=True)
+        )
 
     def get_backup(self) -> str:
         """Return the text of a backup of the cluster's state, without secrets."""
-        return cast(str, self._call("get_backup"))
+        return cast("str", self._call("get_backup"))
 
     def restore_backup(
         self, text: str, *, dry_run: bool = False, force: bool = False
     ) -> results.RestoreBody:
         """Restore a backup, keeping everything that is newer."""
-        return cast(results.RestoreBody, self._call("restore_backup", text, dry_run, force))
+        return cast(
+            "results.RestoreBody", self._call("restore_backup", text, dry_run, force, is_slow=True)
+        )
 
     def restart(self) -> None:
         """Stop all applications in stop order, then restart every supervisord."""
@@ -99,31 +104,31 @@ class CommandMethods:
 
     def get_all_addresses_info(self) -> list[results.AddressBody]:
         """Return the status of all hosts."""
-        return cast(list[results.AddressBody], self._call("get_all_addresses_info"))
+        return cast("list[results.AddressBody]", self._call("get_all_addresses_info"))
 
     def get_address_info(self, name: str) -> results.AddressBody:
         """Return the status of one host."""
-        return cast(results.AddressBody, self._call("get_address_info", name))
+        return cast("results.AddressBody", self._call("get_address_info", name))
 
     def get_host_statistics(self, name: str) -> results.HostStatistics:
         """Return the CPU, memory, load, disk and network usage of a host."""
-        return cast(results.HostStatistics, self._call("get_host_statistics", name))
+        return cast("results.HostStatistics", self._call("get_host_statistics", name))
 
     def get_process_statistics(self, name: str) -> list[results.ProcessStatistics]:
         """Return the CPU and memory usage of each process on a host."""
-        return cast(list[results.ProcessStatistics], self._call("get_process_statistics", name))
+        return cast("list[results.ProcessStatistics]", self._call("get_process_statistics", name))
 
     def get_statistics_history(
         self, name: str, *, namespec: str = ""
     ) -> results.StatisticsHistoryBody:
         """Return the last ten minutes of statistics for a host and one of its processes."""
         return cast(
-            results.StatisticsHistoryBody, self._call("get_statistics_history", name, namespec)
+            "results.StatisticsHistoryBody", self._call("get_statistics_history", name, namespec)
         )
 
     def drain(self, name: str, *, wait: bool = True) -> None:
         """Move a host's managed programs to other hosts, and start no new ones on it."""
-        self._call("drain", name, wait)
+        self._call("drain", name, wait, is_slow=wait)
 
     def undrain(self, name: str) -> None:
         """Allow programs to start on a drained host again."""
@@ -147,11 +152,11 @@ class CommandMethods:
 
     def promote(self, name: str) -> None:
         """Make a member a director, in a star or in NATS mode."""
-        self._call("promote", name)
+        self._call("promote", name, is_slow=True)
 
     def demote(self, name: str) -> None:
         """Make a director a member, in a star or in NATS mode."""
-        self._call("demote", name)
+        self._call("demote", name, is_slow=True)
 
     def add_address(self, name: str, host: str, *, port: int = 0, key: str = "") -> None:
         """Add a host to the cluster, or replace its public key."""
@@ -171,27 +176,27 @@ class CommandMethods:
 
     def preview_removal(self, *, names: str = "") -> list[results.RemovalBody]:
         """Preview the removal of hosts, by default of all that are not RUNNING."""
-        return cast(list[results.RemovalBody], self._call("preview_removal", names))
+        return cast("list[results.RemovalBody]", self._call("preview_removal", names))
 
     def get_versions(self, name: str) -> results.VersionsBody:
         """Return the installed and running versions on a host, and what needs a restart."""
-        return cast(results.VersionsBody, self._call("get_versions", name))
+        return cast("results.VersionsBody", self._call("get_versions", name))
 
     def check_configuration(self, name: str) -> results.CheckBody:
         """Run `supvisors check` on a host."""
-        return cast(results.CheckBody, self._call("check_configuration", name))
+        return cast("results.CheckBody", self._call("check_configuration", name, is_slow=True))
 
     def reread_configuration(self, name: str) -> results.RereadBody:
         """Reread a supervisord's configuration, and return the changes without applying them."""
-        return cast(results.RereadBody, self._call("reread_configuration", name))
+        return cast("results.RereadBody", self._call("reread_configuration", name))
 
     def update_groups(self, name: str, digest: str) -> results.UpdateBody:
         """Start applying the changes that `reread_configuration` returned."""
-        return cast(results.UpdateBody, self._call("update_groups", name, digest))
+        return cast("results.UpdateBody", self._call("update_groups", name, digest))
 
     def get_update(self, name: str) -> results.UpdateBody:
         """Return the progress of the last update on a host."""
-        return cast(results.UpdateBody, self._call("get_update", name))
+        return cast("results.UpdateBody", self._call("get_update", name))
 
     def change_log_level(self, level: str, *, address: str = "") -> None:
         """Set the log level of a host's agent, until that agent restarts."""
@@ -209,15 +214,17 @@ class CommandMethods:
     ) -> results.ControlBody:
         """Start an application or processes, unless they are running."""
         return cast(
-            results.ControlBody,
-            self._call("start_programs", name, strategy, address, args, here, wait),
+            "results.ControlBody",
+            self._call("start_programs", name, strategy, address, args, here, wait, is_slow=wait),
         )
 
     def stop_programs(
         self, name: str, *, address: str = "", wait: bool = True
     ) -> results.ControlBody:
         """Stop an application or processes, unless they are stopped."""
-        return cast(results.ControlBody, self._call("stop_programs", name, address, wait))
+        return cast(
+            "results.ControlBody", self._call("stop_programs", name, address, wait, is_slow=wait)
+        )
 
     def restart_programs(
         self,
@@ -231,71 +238,73 @@ class CommandMethods:
     ) -> results.ControlBody:
         """Stop an application or processes, then start them."""
         return cast(
-            results.ControlBody,
-            self._call("restart_programs", name, strategy, address, args, rolling, wait),
+            "results.ControlBody",
+            self._call(
+                "restart_programs", name, strategy, address, args, rolling, wait, is_slow=wait
+            ),
         )
 
     def get_all_applications_info(self) -> list[results.ApplicationBody]:
         """Return the status of all applications."""
-        return cast(list[results.ApplicationBody], self._call("get_all_applications_info"))
+        return cast("list[results.ApplicationBody]", self._call("get_all_applications_info"))
 
     def get_application_info(self, name: str) -> results.ApplicationBody:
         """Return the status of one application."""
-        return cast(results.ApplicationBody, self._call("get_application_info", name))
+        return cast("results.ApplicationBody", self._call("get_application_info", name))
 
     def get_application_rules(self, name: str) -> results.NamedApplicationRule:
         """Return the rules of an application."""
-        return cast(results.NamedApplicationRule, self._call("get_application_rules", name))
+        return cast("results.NamedApplicationRule", self._call("get_application_rules", name))
 
     def why_application(self, name: str) -> list[results.ProcessReasonBody]:
         """Return what each process of an application depends on, and what it waits for."""
-        return cast(list[results.ProcessReasonBody], self._call("why_application", name))
+        return cast("list[results.ProcessReasonBody]", self._call("why_application", name))
 
     def start_application(self, name: str, *, strategy: str = "", wait: bool = True) -> None:
         """Start an application, following its start sequence."""
-        self._call("start_application", strategy, name, wait)
+        self._call("start_application", strategy, name, wait, is_slow=wait)
 
     def stop_application(self, name: str, *, wait: bool = True) -> None:
         """Stop an application, following its stop sequence."""
-        self._call("stop_application", name, wait)
+        self._call("stop_application", name, wait, is_slow=wait)
 
     def restart_application(self, name: str, *, strategy: str = "", wait: bool = True) -> None:
         """Stop an application, then start it."""
-        self._call("restart_application", strategy, name, wait)
+        self._call("restart_application", strategy, name, wait, is_slow=wait)
 
     def restart_sequence(self, *, wait: bool = True) -> None:
         """Start all applications that have a start sequence, in that sequence."""
-        self._call("restart_sequence", wait)
+        self._call("restart_sequence", wait, is_slow=wait)
 
     def stop_all_applications(self, *, wait: bool = True) -> None:
         """Stop all managed applications, following their stop sequence."""
-        self._call("stop_all_applications", wait)
+        self._call("stop_all_applications", wait, is_slow=wait)
 
     def get_all_process_info(self) -> list[results.ProcessBody]:
         """Return the status of all processes."""
-        return cast(list[results.ProcessBody], self._call("get_all_process_info"))
+        return cast("list[results.ProcessBody]", self._call("get_all_process_info"))
 
     def get_process_info(self, namespec: str) -> list[results.ProcessBody]:
         """Return the status of a process or a group."""
-        return cast(list[results.ProcessBody], self._call("get_process_info", namespec))
+        return cast("list[results.ProcessBody]", self._call("get_process_info", namespec))
 
     def get_process_rules(self, namespec: str) -> list[results.NamedProcessRule]:
         """Return the rules of a process or a group."""
-        return cast(list[results.NamedProcessRule], self._call("get_process_rules", namespec))
+        return cast("list[results.NamedProcessRule]", self._call("get_process_rules", namespec))
 
     def get_process_facts(self, namespec: str) -> list[results.FactsBody]:
         """Return a process's exit code, signal, run time and restart count on each host."""
-        return cast(list[results.FactsBody], self._call("get_process_facts", namespec))
+        return cast("list[results.FactsBody]", self._call("get_process_facts", namespec))
 
     def why(self, namespec: str) -> results.WhyBody:
         """Explain the state and the placement of a process."""
-        return cast(results.WhyBody, self._call("why", namespec))
+        return cast("results.WhyBody", self._call("why", namespec))
 
     def tail_process(
         self, namespec: str, *, address: str = "", channel: str = "stdout", length: int = 1600
     ) -> str:
         """Return the end of the log of a process."""
-        return cast(str, self._call("tail_process", namespec, address, channel, length))
+        return cast("str", self._call("tail_process", namespec, address, channel, length))
 
     def read_output(
         self,
@@ -309,7 +318,7 @@ class CommandMethods:
     ) -> results.OutputBody:
         """Return part of the log of a process, starting at a byte offset."""
         return cast(
-            results.OutputBody,
+            "results.OutputBody",
             self._call("read_output", namespec, address, channel, offset, length, file),
         )
 
@@ -317,55 +326,57 @@ class CommandMethods:
         self, namespec: str, *, strategy: str = "", args: str = "", wait: bool = True
     ) -> None:
         """Start processes on hosts that their rules allow, using the starting strategy."""
-        self._call("start_process", strategy, namespec, args, wait)
+        self._call("start_process", strategy, namespec, args, wait, is_slow=wait)
 
     def start_any_process(
         self, pattern: str, *, strategy: str = "", args: str = "", wait: bool = True
     ) -> str:
         """Start the first matching process that is down and can start, and return its name."""
-        return cast(str, self._call("start_any_process", strategy, pattern, args, wait))
+        return cast(
+            "str", self._call("start_any_process", strategy, pattern, args, wait, is_slow=wait)
+        )
 
     def start_args(self, namespec: str, *, args: str = "", wait: bool = True) -> None:
         """Start processes on the host that receives the call."""
-        self._call("start_args", namespec, args, wait)
+        self._call("start_args", namespec, args, wait, is_slow=wait)
 
     def stop_process(self, namespec: str, *, wait: bool = True) -> None:
         """Stop processes wherever they run."""
-        self._call("stop_process", namespec, wait)
+        self._call("stop_process", namespec, wait, is_slow=wait)
 
     def restart_process(
         self, namespec: str, *, strategy: str = "", args: str = "", wait: bool = True
     ) -> None:
         """Stop processes, then start them."""
-        self._call("restart_process", strategy, namespec, args, wait)
+        self._call("restart_process", strategy, namespec, args, wait, is_slow=wait)
 
     def rolling_restart(self, namespec: str, *, at_a_time: int = 1, wait: bool = True) -> None:
         """Restart processes in batches, stopping at the first failure."""
-        self._call("rolling_restart", namespec, at_a_time, wait)
+        self._call("rolling_restart", namespec, at_a_time, wait, is_slow=wait)
 
     def start_on_host(
         self, namespec: str, address: str, *, args: str = "", wait: bool = True
     ) -> None:
         """Start processes on one host."""
-        self._call("start_on_host", namespec, address, args, wait)
+        self._call("start_on_host", namespec, address, args, wait, is_slow=wait)
 
     def stop_on_host(self, namespec: str, address: str, *, wait: bool = True) -> None:
         """Stop processes on one host only."""
-        self._call("stop_on_host", namespec, address, wait)
+        self._call("stop_on_host", namespec, address, wait, is_slow=wait)
 
     def restart_on_host(
         self, namespec: str, address: str, *, args: str = "", wait: bool = True
     ) -> None:
         """Restart processes on one host only."""
-        self._call("restart_on_host", namespec, address, args, wait)
+        self._call("restart_on_host", namespec, address, args, wait, is_slow=wait)
 
     def move_process(self, namespec: str, address: str, *, wait: bool = True) -> None:
         """Stop single-instance processes, then start them on the given host."""
-        self._call("move_process", namespec, address, wait)
+        self._call("move_process", namespec, address, wait, is_slow=wait)
 
     def keep_copy(self, namespec: str, address: str, *, wait: bool = True) -> None:
         """Resolve a conflict by keeping the copy on one host and stopping the others."""
-        self._call("keep_copy", namespec, address, wait)
+        self._call("keep_copy", namespec, address, wait, is_slow=wait)
 
     def enable(self, namespec: str) -> None:
         """Allow processes to be started again."""
@@ -386,70 +397,70 @@ class CommandMethods:
     ) -> results.DryRunBody:
         """Preview the steps of a start, without changing anything."""
         return cast(
-            results.DryRunBody, self._call("plan_start", name, strategy, address, args, here)
+            "results.DryRunBody", self._call("plan_start", name, strategy, address, args, here)
         )
 
     def plan_stop(self, name: str, *, address: str = "") -> results.DryRunBody:
         """Preview the steps of a stop, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_stop", name, address))
+        return cast("results.DryRunBody", self._call("plan_stop", name, address))
 
     def plan_start_all(self) -> results.DryRunBody:
         """Preview the steps of starting all applications, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_start_all"))
+        return cast("results.DryRunBody", self._call("plan_start_all"))
 
     def plan_stop_all(self) -> results.DryRunBody:
         """Preview the steps of stopping all applications, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_stop_all"))
+        return cast("results.DryRunBody", self._call("plan_stop_all"))
 
     def plan_start_any(
         self, pattern: str, *, strategy: str = "", args: str = ""
     ) -> results.DryRunBody:
         """Preview which matching process would start, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_start_any", pattern, strategy, args))
+        return cast("results.DryRunBody", self._call("plan_start_any", pattern, strategy, args))
 
     def plan_restart(
         self, name: str, *, strategy: str = "", address: str = "", args: str = "", rolling: int = 0
     ) -> results.DryRunBody:
         """Preview the steps of a restart, without changing anything."""
         return cast(
-            results.DryRunBody, self._call("plan_restart", name, strategy, address, args, rolling)
+            "results.DryRunBody", self._call("plan_restart", name, strategy, address, args, rolling)
         )
 
     def plan_rolling_restart(self, namespec: str, *, at_a_time: int = 1) -> results.DryRunBody:
         """Preview the steps of a rolling restart, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_rolling_restart", namespec, at_a_time))
+        return cast("results.DryRunBody", self._call("plan_rolling_restart", namespec, at_a_time))
 
     def plan_on_host(self, namespec: str, action: str, address: str) -> results.DryRunBody:
         """Preview the steps of a command that names a host, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_on_host", namespec, action, address))
+        return cast("results.DryRunBody", self._call("plan_on_host", namespec, action, address))
 
     def plan_conciliate(self, *, strategy: str = "") -> results.DryRunBody:
         """Preview how conflicts would be resolved, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_conciliate", strategy))
+        return cast("results.DryRunBody", self._call("plan_conciliate", strategy))
 
     def plan_drain(self, name: str) -> results.DryRunBody:
         """Preview the steps of draining a host, without changing anything."""
-        return cast(results.DryRunBody, self._call("plan_drain", name))
+        return cast("results.DryRunBody", self._call("plan_drain", name))
 
     def plan_loss(self, name: str) -> results.DryRunBody:
         """Preview what would happen if a host were lost."""
-        return cast(results.DryRunBody, self._call("plan_loss", name))
+        return cast("results.DryRunBody", self._call("plan_loss", name))
 
     def get_dump(self) -> str:
         """Return the input from which starts and stops are decided, as TOML."""
-        return cast(str, self._call("get_dump"))
+        return cast("str", self._call("get_dump"))
 
     def get_hooks(self) -> list[results.HookBody]:
         """Return the notification hooks of this host with their delivery counts."""
-        return cast(list[results.HookBody], self._call("get_hooks"))
+        return cast("list[results.HookBody]", self._call("get_hooks"))
 
     def test_hook(self, name: str) -> None:
         """Send a test message through a notification hook."""
-        self._call("test_hook", name)
+        self._call("test_hook", name, is_slow=True)
 
     def open_session(self, *, role: str = "operate", user: str = "local") -> str:
         """Create a one-time sign-in link for the web UI."""
-        return cast(str, self._call("open_session", role, user))
+        return cast("str", self._call("open_session", role, user))
 
 
 def _async(

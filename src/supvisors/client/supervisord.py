@@ -16,7 +16,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, Final
 from urllib.parse import urlsplit
 from xml.parsers.expat import ExpatError
-from xmlrpc.client import Fault, ProtocolError, ServerProxy
+from xmlrpc.client import MAXINT, Fault, ProtocolError, ServerProxy
 
 from supervisor.datatypes import inet_address
 from supervisor.options import normalize_path
@@ -27,7 +27,6 @@ from supervisor.xmlrpc import (
     getFaultDescription,
 )
 
-from supvisors.api.table import SPECS
 from supvisors.base.expansion import expand
 from supvisors.base.plain_text import in_xml
 from supvisors.client import conf_file
@@ -88,14 +87,11 @@ class AgentClient(CommandMethods):
         """Return a client for the same agent with another timeout."""
         return replace(self, timeout_s=timeout_s)
 
-    def _call(self, name: str, *params: Any) -> Any:
-        spec = SPECS[name]
-        values = spec.by_name(params)
-        if "offset" in values:  # the integers of XML-RPC have only 32 bits
-            values["offset"] = str(values["offset"])
-        is_slow = values.get("wait", spec.is_slow)
+    def _call(self, name: str, *params: Any, is_slow: bool = False) -> Any:
+        # The integers of XML-RPC have only 32 bits, so the agent accepts a log offset as text.
+        values = (str(p) if isinstance(p, int) and abs(p) > MAXINT else p for p in params)
         timeout_s = self.timeout_s or (WAIT_TIMEOUT_S if is_slow else ANSWER_TIMEOUT_S)
-        result = call(self.server, name, *values.values(), timeout_s=timeout_s, warn=self.warn)
+        result = call(self.server, name, *values, timeout_s=timeout_s, warn=self.warn)
         if name == "get_process_facts":
             return [each | {key: None for key in _NULLABLE if each[key] == ""} for each in result]
         return result

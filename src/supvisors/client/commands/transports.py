@@ -56,7 +56,7 @@ class HttpClient(CommandMethods):
             return HTTPSConnection(self._url.netloc, timeout=timeout_s, context=self._tls)
         return HTTPConnection(self._url.netloc, timeout=timeout_s)
 
-    def _call(self, name: str, *params: Any) -> Any:
+    def _call(self, name: str, *params: Any, is_slow: bool = False) -> Any:
         spec = SPECS[name]
         path, body = _request(spec, params)
         fault = UNAVAILABLE
@@ -88,7 +88,7 @@ class XmlRpcClient(CommandMethods):
         except CommandError as error:
             raise CommandFailed(UNAVAILABLE, str(error)) from error
 
-    def _call(self, name: str, *params: Any) -> Any:
+    def _call(self, name: str, *params: Any, is_slow: bool = False) -> Any:
         try:
             return self._agent.with_timeout(_timeout_s(SPECS[name]))._call(name, *params)
         except CommandError as error:
