@@ -18,9 +18,8 @@ from xmlrpc.client import Fault as RpcFault
 
 from supervisor.xmlrpc import Faults
 
-from supvisors.cli.remote.server import call_rpc
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient, Server
 from tests.chaos import clocks, recorder
 from tests.chaos.health import agent_pids, runtime_directories
 from tests.chaos.operators import CONNECTION_ERRORS
@@ -251,7 +250,7 @@ class Host:
         def fails_to_write() -> bool:
             disk.fill()
             with suppress(CommandError):  # it is rejected, but the journal records the attempt
-                call_rpc(server, "undrain", "no-such-host")
+                AgentClient(server, print).undrain("no-such-host")
             return journal in self._problems()
 
         with self._resource_lock:

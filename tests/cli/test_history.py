@@ -14,7 +14,7 @@ import pytest
 from supvisors.cli.commands.history import InterleavedHistory, history, line
 from tests.cli.stub import Stub, refused, serving
 
-LOST: dict[str, Any] = {
+LOST: Any = {
     "date_ms": 1_769_860_800_123.0,  # XML-RPC has no such integer
     "kind": "address",
     "who": "beta",
@@ -24,7 +24,7 @@ LOST: dict[str, Any] = {
 
 
 #: The same entry after the command has converted it.
-READ = {**LOST, "date_ms": 1_769_860_800_123}
+READ = LOST | {"date_ms": 1_769_860_800_123}
 AGAIN = {"date_ms": 1_769_860_800_128.0, "what": "SILENT → CHECKING"}
 
 
@@ -63,7 +63,7 @@ def test_since_is_sent_to_the_agent_in_seconds(
 
 def test_history_entries_are_interleaved_with_events_by_time(tmp_path: Path) -> None:
     printed: list[str] = []
-    with serving(Stub(get_history=[LOST, {**LOST, **AGAIN}]), tmp_path) as conf:
+    with serving(Stub(get_history=[LOST, LOST | {**AGAIN}]), tmp_path) as conf:
         between = InterleavedHistory(conf, timedelta(hours=1), printed.append)
     between.before(LOST["date_ms"] - 1)
     assert printed == []
@@ -75,7 +75,7 @@ def test_history_entries_are_interleaved_with_events_by_time(tmp_path: Path) -> 
 
 def test_interleaved_history_is_filtered_by_name(tmp_path: Path) -> None:
     printed: list[str] = []
-    lost = {**LOST, "what": "is lost; it was running shop:web_1, shop:web_2", "why": ""}
+    lost = LOST | {"what": "is lost; it was running shop:web_1, shop:web_2", "why": ""}
     with serving(Stub(get_history=[LOST, lost]), tmp_path) as conf:
         for about in ("shop:web_1", "shop:*", "shop:web", "gamma"):
             InterleavedHistory(conf, timedelta(hours=1), printed.append, [about]).before(math.inf)

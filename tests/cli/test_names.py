@@ -11,7 +11,7 @@ from supvisors.cli.remote.names import is_process, matches_name, plan_involves, 
 from tests.cli.harness import BASE, run, write
 from tests.cli.stub import Stub, refused, serving
 
-STATUS: dict[str, Any] = {
+STATUS: Any = {
     "addresses": [{"address_name": "alpha"}, {"address_name": "beta"}],
     "applications": [{"application_name": "web"}, {"application_name": "cron"}],
     "processes": [
@@ -54,7 +54,7 @@ def test_matches_name_selects_the_processes_of_a_name(
     ],
 )
 def test_plan_involves_returns_whether_a_plan_affects_the_given_name(
-    plan: dict[str, Any], expected: bool
+    plan: Any, expected: bool
 ) -> None:
     assert plan_involves("web", plan) is expected
 

@@ -12,7 +12,7 @@ from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.commands.status import status
 from tests.cli.stub import Stub, serving
 
-PLAN: dict[str, Any] = {
+PLAN: Any = {
     "plan_id": "p1",
     "verb": "stop",
     "application_name": "web",
@@ -66,4 +66,4 @@ def test_prints_a_message_when_no_plan_is_active(
     ],
 )
 def test_plan_line_summarises_a_plan_in_one_line(changes: dict[str, Any], line: str) -> None:
-    assert plan_line({**PLAN, **changes}) == line
+    assert plan_line(PLAN | changes) == line

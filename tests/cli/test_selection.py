@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from supvisors.api.results import StatusBody
 from supvisors.cli.show.selection import select
 from supvisors.client.errors import CommandError
 from supvisors.domain.model import namespec
@@ -14,10 +15,18 @@ from tests.cli.test_status import STATUS, changed
 WEB = "station:radio is EXITED for 3 s: exit code 1, on alpha; 'supvisors start station:radio'"
 SILENT = "beta is SILENT: not heard for 42 s"
 QUORUM = "no quorum: 1 of 3 addresses hear each other here"
-FOUND = changed(warnings=[QUORUM, SILENT, WEB])
 
 
-def shown(found: dict[str, Any]) -> tuple[list[str], list[str], list[str], list[str]]:
+def warned(subjects: dict[str, str], **changes: Any) -> Any:
+    """Return a status with these warnings, each of which has the given subject."""
+    details = [{"subject": each} for each in subjects.values()]
+    return changed(warnings=list(subjects), warning_details=details, **changes)
+
+
+FOUND = warned({QUORUM: "", SILENT: "host:beta", WEB: "process:station:radio"})
+
+
+def shown(found: StatusBody) -> tuple[list[str], list[str], list[str], list[str]]:
     """Return the names that remain after filtering, and the warnings."""
     assert found.keys() == STATUS.keys()
     return (
@@ -60,15 +69,20 @@ def test_failed_selects_only_unhealthy_entries() -> None:
     assert found["plans"] == []
 
 
-def test_a_name_does_not_match_a_longer_name_in_a_warning() -> None:
-    warnings = [
-        "alpha2 is SILENT",
-        "web.alpha is SILENT",
-        "alpha-b: full",
-        "alpha: its disk is full",
-    ]
-    found = changed(warnings=[f"station {each}" for each in warnings])
-    assert select(found, ["alpha"], (), failed=False)["warnings"] == [f"station {warnings[3]}"]
+def test_warnings_are_selected_by_their_subject_and_not_by_their_text() -> None:
+    found = warned({"alpha": "host:alpha2", "disk": "host:alpha", "loop": "process:station:camera"})
+    part = select(found, ["alpha"], (), failed=True)
+    assert shown(part) == (["alpha"], [], ["station:camera"], ["disk", "loop"])
+    assert part["warning_details"] == found["warning_details"][1:]
+
+
+@pytest.mark.parametrize("name", ["beta", "station:radio"])
+def test_a_lost_host_and_its_process_show_each_others_warning(name: str) -> None:
+    lost = {"subject": "host:beta", "processes": [{"namespec": "station:radio", "address": ""}]}
+    found = warned(
+        {"a": "host:beta", "b": "process:station:radio", "c": "host:gamma"}, problems=[lost]
+    )
+    assert select(found, [name], (), failed=False)["warnings"] == ["a", "b"]
 
 
 @pytest.mark.parametrize(

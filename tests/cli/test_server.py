@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.remote.server import call, call_rpc, find_server
+from supvisors.cli.remote.server import connect, find_server
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server, unreachable
+from supvisors.client.supervisord import AgentClient, Server, unreachable
 from tests.cli.harness import BASE, SERVER, SUPERVISORD, check_one_line, run, write
 from tests.ports import free_port
 
@@ -96,7 +96,7 @@ def test_a_configuration_without_a_usable_server_url_is_reported(
 def test_an_unparsable_configuration_is_reported(tmp_path: Path) -> None:
     conf = write(tmp_path, "no configuration")
     with pytest.raises(CommandError, match=r"supervisord\.conf"):
-        call(str(conf), "get_status")
+        connect(str(conf)).get_status()
 
 
 # --- when it does not answer ---------------------------------------------------------------
@@ -104,7 +104,7 @@ def test_an_unparsable_configuration_is_reported(tmp_path: Path) -> None:
 
 def why(url: str, timeout_s: float = 10.0) -> str:
     with pytest.raises(CommandError) as caught:
-        call_rpc(Server(url, None, None, "some.conf"), "get_status", timeout_s=timeout_s)
+        AgentClient(Server(url, None, None, "some.conf"), print, timeout_s).get_status()
     assert socket.getdefaulttimeout() is None
     return str(caught.value)
 
@@ -203,7 +203,7 @@ def test_broken_response_from_supervisord_is_not_reported_as_a_wrong_server_url(
 def test_a_name_with_invalid_characters_is_rejected_before_connecting(name: str) -> None:
     server = Server("unix:///nobody.sock", None, None, "some.conf")
     with pytest.raises(CommandError, match=r"control character or invalid Unicode\. Hint: remove"):
-        call_rpc(server, "why", name)
+        AgentClient(server, print).why(name)
 
 
 # --- the commands --------------------------------------------------------------------------

@@ -16,7 +16,12 @@ from supvisors.wire import body_as_dict
 
 NOW_MS = 1_769_860_800_000
 
-STATUS: dict[str, Any] = {
+STATUS: Any = {
+    "health": [],
+    "absent": [],
+    "rules": {},
+    "notes": [],
+    "warning_details": [{"subject": "host:gamma"}, {"subject": ""}],
     "now_ms": float(NOW_MS),
     "supvisors": {"statecode": 2, "statename": "OPERATION"},
     "master": "alpha",
@@ -120,13 +125,13 @@ STATUS: dict[str, Any] = {
 }
 
 
-def shown(status: dict[str, Any], show_all: bool = False, **console: Any) -> list[str]:
+def shown(status: Any, show_all: bool = False, **console: Any) -> list[str]:
     out = io.StringIO()
     show_status(Console(file=out, **{"width": 200, **console}), status, NOW_MS, show_all=show_all)
     return [line.rstrip() for line in out.getvalue().splitlines()]
 
 
-def changed(**values: Any) -> dict[str, Any]:
+def changed(**values: Any) -> Any:
     return {**copy.deepcopy(STATUS), **values}
 
 
@@ -264,7 +269,7 @@ def test_a_running_host_is_not_shown_as_absent() -> None:
     assert "absent" in beta
 
 
-def with_health(**states: str) -> dict[str, Any]:
+def with_health(**states: str) -> Any:
     """Return a status in which `station:camera` has the given health on each host."""
     health = [
         HealthStatus("station", "camera", host, HealthState[state], f"why {host}")
@@ -273,7 +278,7 @@ def with_health(**states: str) -> dict[str, Any]:
     return changed(health=list(map(body_as_dict, health)), intents=[])
 
 
-def camera_rows(status: dict[str, Any]) -> list[str]:
+def camera_rows(status: Any) -> list[str]:
     return [" ".join(line.split()[1:]) for line in shown(status) if line.startswith("station:cam")]
 
 

@@ -68,7 +68,7 @@ def test_markup_is_literal_and_control_characters_are_escaped() -> None:
     [("RUNNING", False, GOOD), ("RUNNING", True, BAD), ("STARTING", False, BUSY)],
 )
 def test_a_state_is_coloured(name: str, is_bad: bool, style: str) -> None:
-    assert state_text({"statename": name}, is_bad) == Text(name, style)
+    assert state_text({"statecode": 0, "statename": name}, is_bad) == Text(name, style)
 
 
 def test_timestamps_include_the_local_utc_offset(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,14 +12,13 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
-from typing import Annotated, Final
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 from rich.console import Console
 from rich.text import Text
 
 from supvisors.base.plain_text import printable
-from supvisors.cli.commands.plans import print_plans
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, JsonOption, complete_address, namespec_of
@@ -27,9 +26,19 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.selection import select
-from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
+from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+
+if TYPE_CHECKING:
+    from supvisors.api.results import (
+        ApplicationBody,
+        ClusterBody,
+        CopiesBody,
+        HealthBody,
+        ProcessBody,
+        StatusBody,
+    )
 
 #: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
 NO_WARNINGS_TEXT: Final = "OK: no warnings"
@@ -132,7 +141,7 @@ def status(
         raise typer.BadParameter("--watch cannot be combined with --check or --json")
     agent = server.connect(conf)
 
-    def fetch_status() -> Body:
+    def fetch_status() -> StatusBody:
         found = agent.get_status()
         return select(found, names or (), address or (), failed=failed)
 
@@ -172,7 +181,7 @@ def _show_part(agent: AgentClient, option: str, names: Sequence[str], as_json: b
 
 def show_status(
     console: Console,
-    found: Body,
+    found: StatusBody,
     now_ms: int,
     *,
     show_all: bool = False,
@@ -200,14 +209,14 @@ def show_status(
         for each in found["intents"]
         if not each["address"]
     }
-    rules = found.get("rules", {})
+    rules = found["rules"]
     copies = _stopped_copies(found)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
     running = {b["address_name"] for b in found["addresses"] if b["statename"] == "RUNNING"}
-    absent = set(found.get("absent", ())) - running
+    absent = set(found["absent"]) - running
     print_table(
         console,
         ("HOST", "STATE", "LOADING", "LAST SEEN", *(["RULES"] if has_rules else []), ""),
@@ -250,12 +259,18 @@ def show_status(
             for body in found["processes"]
             if body["application_name"] not in hidden
             for cells, reason in _process_cells(
-                body, _copies_of(found, body), health.get(namespec_of(body), {}), now_ms
+                body,
+                found["copies"].get(namespec_of(body)),
+                health.get(namespec_of(body), {}),
+                now_ms,
             )
         ),
     )
-    print_plans(console, found["plans"])
-    notes = found.get("notes", ())
+    if found["plans"]:
+        from supvisors.cli.commands.plans import print_plans
+
+        print_plans(console, found["plans"])
+    notes = found["notes"]
     # Other problems would only repeat their one warning.
     summaries = [
         each["title"]
@@ -277,33 +292,28 @@ def _level_text(level: str) -> Text:
     return Text(printable(level), STYLES.get(level, BUSY))
 
 
-def _copies_of(found: Body, process: Body) -> Body:
-    """Return how many copies of a process run and should run, from the status `found`, or `{}`."""
-    copies: Body = found["copies"].get(namespec_of(process), {})
-    return copies
-
-
-def _healthy_own_groups(found: Body) -> set[str]:
+def _healthy_own_groups(found: StatusBody) -> set[str]:
     """Return Supvisors' own process groups that are running on every host where they should."""
     healthy = set(OWN_GROUPS)
     for body in found["processes"]:
         if body["application_name"] in OWN_GROUPS:
-            copies = _copies_of(found, body)
-            if body["statename"] != "RUNNING" or copies.get("running") != copies.get("expected"):
+            copies = found["copies"].get(namespec_of(body))
+            is_incomplete = copies and copies["running"] != copies.get("expected")
+            if body["statename"] != "RUNNING" or is_incomplete:
                 healthy.discard(body["application_name"])
     return healthy
 
 
-def _health_by_process(found: Body) -> dict[str, dict[str, Body]]:
+def _health_by_process(found: StatusBody) -> dict[str, dict[str, HealthBody]]:
     """Return the health in the status `found`, by namespec and host."""
-    health: dict[str, dict[str, Body]] = {}
-    for body in found.get("health", ()):
+    health: dict[str, dict[str, HealthBody]] = {}
+    for body in found["health"]:
         health.setdefault(namespec_of(body), {})[body["address"]] = body
     return health
 
 
 def _process_cells(
-    body: Body, copies: Body, health: Mapping[str, Body], now_ms: int
+    body: ProcessBody, copies: CopiesBody | None, health: Mapping[str, HealthBody], now_ms: int
 ) -> Iterator[tuple[tuple[str | Text, ...], str]]:
     """Yield state, count, host, pid and uptime: for each copy, or once for the whole process.
 
@@ -311,7 +321,8 @@ def _process_cells(
     """
     count = copies_text(copies)
     names = {host: each["statename"] for host, each in health.items()}
-    for copy in copies.get("hosts", ()):
+    listed = copies["hosts"] if copies else []
+    for copy in listed:
         uptime = _uptime(now_ms - copy["started_ms"]) if copy["started_ms"] else ""
         host = copy["address"]
         state = state_text(copy)
@@ -320,7 +331,7 @@ def _process_cells(
             state = health_text(copy["statename"], names[host])
             reason = health[host]["reason"]
         yield (state, count, host, str(copy["pid"] or ""), uptime), reason
-    if not copies.get("hosts"):
+    if not listed:
         hosts = body["addresses"]
         location = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
         state = state_text(body, is_bad=not body["expected_exit"])
@@ -336,7 +347,7 @@ def _uptime(duration_ms: int) -> str:
     return str(timedelta(seconds=max(0, duration_ms) // MS_PER_S))
 
 
-def _describe_cluster(cluster: Body) -> str:
+def _describe_cluster(cluster: ClusterBody) -> str:
     """Return a line with this host's role, its NATS server and the directors.
 
     In NATS mode, the line also names the holder of the master lease.
@@ -365,7 +376,7 @@ def _host_labels(
     return Text(", ").join(Text(*mark) for mark in marks)
 
 
-def _stopped_copies(found: Body) -> dict[str, list[str]]:
+def _stopped_copies(found: StatusBody) -> dict[str, list[str]]:
     """Return the hosts on which an operator has stopped or disabled a copy, by namespec."""
     copies: dict[str, list[str]] = {}
     for intent in found["intents"]:
@@ -374,7 +385,7 @@ def _stopped_copies(found: Body) -> dict[str, list[str]]:
     return copies
 
 
-def _remark(body: Body, intent: str, copies: Collection[str], health_reason: str) -> Text:
+def _remark(body: ProcessBody, intent: str, copies: Collection[str], health_reason: str) -> Text:
     """Return the remark for a process: an unexpected exit, its health, or an operator's stop."""
     places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
     marks = [] if body["expected_exit"] else [Text("unexpected exit", BAD)]
@@ -399,7 +410,7 @@ def _age(timestamp_ms: int, now_ms: int) -> Text:
     return Text(f"{age_s:.1f} s ago")
 
 
-def _failures(body: Body) -> Text:
+def _failures(body: ApplicationBody) -> Text:
     if body["major_failure"]:
         return Text("major, minor" if body["minor_failure"] else "major", BAD)
     return Text("minor" if body["minor_failure"] else "", BUSY)

@@ -9,13 +9,14 @@ import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
 from supvisors.client.errors import CommandError
 
 if TYPE_CHECKING:
+    from supvisors.api.results import FactsBody, HealthBody, PlanBody, ProcessBody, StatusBody
     from supvisors.client.methods import CommandMethods
 
 #: The most names that an error message lists.
@@ -37,7 +38,7 @@ def as_namespec(name: str) -> str:
     return f"{group}:{process or '*'}"
 
 
-def namespec_of(body: Mapping[str, Any]) -> str:
+def namespec_of(body: ProcessBody | HealthBody | FactsBody) -> str:
     """Return `group:name` of a process status, without the slow import of `domain.model`."""
     return f"{body['application_name']}:{body['process_name']}"
 
@@ -46,7 +47,7 @@ def expand(agent: CommandMethods, name: str) -> list[str]:
     """Return the namespec of each process that a name refers to, or raise `CommandError`."""
     if not as_namespec(name).endswith(":*"):
         return [name]
-    return [namespec_of(body) for body in agent.get_process_info(as_namespec(name))]
+    return [namespec_of(body) for body in agent.get_process_info(name)]
 
 
 def matches_name(name: str, namespec: str) -> bool:
@@ -61,24 +62,18 @@ def is_mentioned(name: str, texts: Iterable[str]) -> bool:
     return any(pattern.search(text) for text in texts)
 
 
-def plan_involves(name: str, plan: Mapping[str, Any]) -> bool:
+def plan_involves(name: str, plan: PlanBody) -> bool:
     """Return whether a start or stop sequence includes the named application, group or process."""
     names = [*plan["active"], *plan["waiting"]]
     return plan["application_name"] == name or any(matches_name(name, each) for each in names)
 
 
 def check_names(
-    status: Mapping[str, Any],
-    *,
-    programs: Iterable[str] = (),
-    hosts: Iterable[str] = (),
-    either: Iterable[str] = (),
+    status: StatusBody, *, hosts: Iterable[str] = (), either: Iterable[str] = ()
 ) -> None:
-    """Verify that names typed by the user exist in the cluster that `status` describes.
+    """Verify the names by which the output is filtered. They are not sent to the agent.
 
     Args:
-        status: a result of `get_status`.
-        programs: names of applications or processes.
         either: names of applications, processes or hosts.
 
     Raises:
@@ -88,15 +83,14 @@ def check_names(
     for name in hosts:
         if name not in known_hosts:
             raise unknown_name("host", name, known_hosts)
-    for name in programs:
-        _check_program(status, name, "program or application", [])
     for name in either:
-        _check_program(status, name, "program, application or host", known_hosts)
+        _check_program(status, name, known_hosts)
 
 
-def _check_program(status: Mapping[str, Any], name: str, kind: str, others: list[str]) -> None:
+def _check_program(status: StatusBody, name: str, others: list[str]) -> None:
+    kind = "program, application or host"
     groups = [body["application_name"] for body in status["applications"]]
-    processes = _processes(status)
+    processes = list(map(namespec_of, status["processes"]))
     if name in others or name in groups or any(matches_name(name, each) for each in processes):
         return
     if is_process(name):
@@ -154,27 +148,20 @@ def rejoin_colons(environment: dict[str, str] | os._Environ[str]) -> None:
 
 def complete_address(ctx: typer.Context, incomplete: str) -> list[str]:
     """Return the host names that start with `incomplete`."""
-    status = _status(ctx).get("addresses", ())
-    return _completions((body["address_name"] for body in status), incomplete)
+    hosts, _ = _known(ctx)
+    return _completions(hosts, incomplete)
 
 
 def complete_name(ctx: typer.Context, incomplete: str) -> list[str]:
     """Return the application and process names that start with `incomplete`."""
-    status = _status(ctx)
-    applications = [body["application_name"] for body in status.get("applications", ())]
-    return _completions([*applications, *_processes(status)], incomplete)
+    _, programs = _known(ctx)
+    return _completions(programs, incomplete)
 
 
 def complete_any(ctx: typer.Context, incomplete: str) -> list[str]:
     """Return the host, application and process names that start with `incomplete`."""
-    status = _status(ctx)
-    names = [body["address_name"] for body in status.get("addresses", ())]
-    names += [body["application_name"] for body in status.get("applications", ())]
-    return _completions([*names, *_processes(status)], incomplete)
-
-
-def _processes(status: Mapping[str, Any]) -> list[str]:
-    return [namespec_of(body) for body in status.get("processes", ())]
+    hosts, programs = _known(ctx)
+    return _completions(hosts + programs, incomplete)
 
 
 def _completions(names: Iterable[str], incomplete: str) -> list[str]:
@@ -183,18 +170,17 @@ def _completions(names: Iterable[str], incomplete: str) -> list[str]:
     return [name.removeprefix(prefix) for name in names if name.startswith(typed)]
 
 
-def _status(ctx: typer.Context) -> Mapping[str, Any]:
-    from supvisors.cli.remote import server
+def _known(ctx: typer.Context) -> tuple[list[str], list[str]]:
+    """Return the names of the hosts, and those of the applications and processes."""
+    from supvisors.cli.remote.server import connect
 
     try:
-        status: Mapping[str, Any] = server.call_rpc(
-            server.find_server(ctx.params.get("conf")),
-            "get_status",
-            timeout_s=COMPLETION_TIMEOUT_S,
-        )
+        status = connect(ctx.params.get("conf")).with_timeout(COMPLETION_TIMEOUT_S).get_status()
     except CommandError:
-        return {}
-    return status
+        return [], []
+    hosts = [body["address_name"] for body in status["addresses"]]
+    applications = [body["application_name"] for body in status["applications"]]
+    return hosts, [*applications, *map(namespec_of, status["processes"])]
 
 
 # --- arguments and options shared by several commands --------------------------------------

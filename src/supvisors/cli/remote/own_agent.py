@@ -41,20 +41,18 @@ def control_agent(action: RpcAction, agent: AgentClient, *, wait: bool, as_json:
     Raises:
         CommandError: supervisord rejected the request, or the agent failed to start.
     """
-    call_rpc = partial(server.call_rpc, agent.server, timeout_s=WAIT_TIMEOUT_S)
-    while (
-        state := call_rpc("supervisor.getProcessInfo", AGENT)["state"]
-    ) == ProcessStates.STOPPING:
+    call = partial(server.call_supervisor, agent.server, timeout_s=WAIT_TIMEOUT_S)
+    while (state := call("getProcessInfo", AGENT)["state"]) == ProcessStates.STOPPING:
         time.sleep(POLL_PERIOD_S)  # supervisord kills it after stopwaitsecs
     was_running = state in RUNNING_STATES
     # A start during BACKOFF retries at once.
     is_already_started = action == "start" and was_running and state != ProcessStates.BACKOFF
     if was_running and not is_already_started:
-        call_rpc("supervisor.stopProcess", AGENT, wait or action == "restart")
+        call("stopProcess", AGENT, wait or action == "restart")
     if action != "stop" and not is_already_started:
-        call_rpc("supervisor.startProcess", AGENT, False)
+        call("startProcess", AGENT, False)
     if action != "stop" and wait:
-        _wait_until_ready(agent, call_rpc)
+        _wait_until_ready(agent, call)
     text = f"the agent of this host is {_PARTICIPLES[action]}"
     if is_already_started or (action == "stop" and not was_running):
         text = f"the agent of this host is already {'running' if was_running else 'stopped'}"
@@ -65,7 +63,7 @@ def control_agent(action: RpcAction, agent: AgentClient, *, wait: bool, as_json:
     print_result(f"{action}_process", True, text, as_json)
 
 
-def _wait_until_ready(agent: AgentClient, call_rpc: RpcCall) -> None:
+def _wait_until_ready(agent: AgentClient, call: RpcCall) -> None:
     """Wait until the agent responds.
 
     Raises:
@@ -77,7 +75,7 @@ def _wait_until_ready(agent: AgentClient, call_rpc: RpcCall) -> None:
         try:
             agent.get_api_version()
         except CommandError as error:
-            state = call_rpc("supervisor.getProcessInfo", AGENT)["state"]
+            state = call("getProcessInfo", AGENT)["state"]
             if (
                 state in (ProcessStates.FATAL, ProcessStates.STOPPED)
                 or time.monotonic() > deadline_s

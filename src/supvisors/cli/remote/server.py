@@ -52,9 +52,13 @@ def call_rpc(
     return supervisord.call(server, method, *params, timeout_s=timeout_s, warn=warn)
 
 
-def call_supervisor(server: Server, method: str, *params: object) -> Any:
+def call_supervisor(
+    server: Server, method: str, *params: object, timeout_s: float = ANSWER_TIMEOUT_S
+) -> Any:
     """Call one of supervisord's own methods, such as `getPID`; raise `CommandError` on failure."""
-    return supervisord.call(server, f"supervisor.{method}", *params, warn=print_error)
+    return supervisord.call(
+        server, f"supervisor.{method}", *params, timeout_s=timeout_s, warn=print_error
+    )
 
 
 def query_listed(query: Callable[[str], _T], names: Sequence[str]) -> list[_T]:

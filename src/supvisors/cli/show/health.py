@@ -6,12 +6,14 @@ States are given by name, because `supvisors status` starts faster without `supv
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from rich.text import Text
 
-from supvisors.api.results import CopyCountsBody
 from supvisors.cli.show.console import BAD, BUSY
+
+if TYPE_CHECKING:
+    from supvisors.api.results import CopyCountsBody
 
 #: The names of `model.FAILED_HEALTH`, the most serious first.
 FAILED_HEALTH_NAMES: Final = ("UNHEALTHY", "LATE")

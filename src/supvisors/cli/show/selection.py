@@ -1,32 +1,34 @@
 """Filters the result of `get_status` by name, by host or by failure.
 
-The filtered status has the same keys as the full one. A warning that names no host or application
-applies to the whole cluster and passes every filter.
+The filtered status has the same keys as the full one. A warning without a subject applies to the
+whole cluster and passes every filter.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Collection, Sequence
+from itertools import compress
+from typing import TYPE_CHECKING, Final
 
 from supvisors.cli.remote.names import (
     as_namespec,
     check_names,
-    is_mentioned,
     matches_name,
     namespec_of,
     plan_involves,
 )
 from supvisors.cli.show.health import FAILED_HEALTH_NAMES
-from supvisors.cli.show.tables import Body
+
+if TYPE_CHECKING:
+    from supvisors.api.results import ClusterProblemBody, StatusBody
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
 _FAILED_LEVELS: Final = frozenset({"Degraded", "Down"})
 
 
 def select(
-    status: Body, names: Sequence[str], addresses: Collection[str], *, failed: bool
-) -> dict[str, Any]:
+    status: StatusBody, names: Sequence[str], addresses: Collection[str], *, failed: bool
+) -> StatusBody:
     """Return the part of a status that matches the filters.
 
     Args:
@@ -39,7 +41,7 @@ def select(
         CommandError: a name is unknown.
     """
     check_names(status, either=names, hosts=addresses)
-    part = dict(status)
+    part = status.copy()
     if names:
         _filter(
             part,
@@ -54,26 +56,23 @@ def select(
         _filter(part, addresses.__contains__, groups.__contains__, lambda name, _: name in on_hosts)
     if names or addresses:
         selected = {*names, *addresses}
-        part["warnings"] = _warnings(status, selected)
-        if "problems" in status:
-            part["problems"] = [each for each in status["problems"] if _concerns(each, selected)]
+        part["problems"] = [each for each in status["problems"] if _concerns(each, selected)]
+        _filter_warnings(part, selected)
     if failed:
         _filter_failed(part)
-    if "application_health" in status:
-        shown = {body["application_name"] for body in part["applications"]}
-        levels = status["application_health"].items()
-        part["application_health"] = {name: level for name, level in levels if name in shown}
-        counts = status["application_copies"].items()
-        part["application_copies"] = {name: each for name, each in counts if name in shown}
+    shown = {body["application_name"] for body in part["applications"]}
+    levels = status["application_health"].items()
+    part["application_health"] = {name: level for name, level in levels if name in shown}
+    counts = status["application_copies"].items()
+    part["application_copies"] = {name: each for name, each in counts if name in shown}
     kept = set(map(namespec_of, part["processes"]))
     part["copies"] = {name: each for name, each in status["copies"].items() if name in kept}
-    if "health" in status:
-        part["health"] = [each for each in status["health"] if namespec_of(each) in kept]
+    part["health"] = [each for each in status["health"] if namespec_of(each) in kept]
     return part
 
 
 def _filter(
-    part: dict[str, Any],
+    part: StatusBody,
     address: Callable[[str], bool],
     application: Callable[[str], bool],
     process: Callable[[str, Collection[str]], bool],
@@ -84,40 +83,39 @@ def _filter(
     part["processes"] = [b for b in part["processes"] if process(namespec_of(b), b["addresses"])]
 
 
-def _filter_failed(part: dict[str, Any]) -> None:
+def _filter_failed(part: StatusBody) -> None:
     """Reduce a status to the hosts and programs that have failed or have a warning.
 
     The starts and stops in progress (`plans`) are removed too.
     """
-    # A warning about a process starts with its namespec. A host that it mentions is only the
-    # location of the problem, so the warning does not apply to that host.
-    warned = {warning.partition(" ")[0] for warning in part["warnings"]}
+    warned = {each["subject"] for each in part["warning_details"]}
     # A member that cannot reach a director has the health, but no warnings about processes.
     warned |= {
-        namespec_of(b) for b in part.get("health", ()) if b["statename"] in FAILED_HEALTH_NAMES
+        f"process:{namespec_of(b)}" for b in part["health"] if b["statename"] in FAILED_HEALTH_NAMES
     }
-    others = [warning for warning in part["warnings"] if ":" not in warning.partition(" ")[0]]
     part["addresses"] = [
         body
         for body in part["addresses"]
-        if body["statename"] != "RUNNING" or is_mentioned(body["address_name"], others)
+        if body["statename"] != "RUNNING" or f"host:{body['address_name']}" in warned
     ]
     part["applications"] = [
         body
         for body in part["applications"]
         if body["major_failure"]
         or body["minor_failure"]
-        or part.get("application_health", {}).get(body["application_name"]) in _FAILED_LEVELS
+        or part["application_health"].get(body["application_name"]) in _FAILED_LEVELS
     ]
     part["processes"] = [
         body
         for body in part["processes"]
-        if body["statename"] in _FAILED or not body["expected_exit"] or namespec_of(body) in warned
+        if body["statename"] in _FAILED
+        or not body["expected_exit"]
+        or f"process:{namespec_of(body)}" in warned
     ]
     part["plans"] = []
 
 
-def _concerns(problem: Body, selected: Collection[str]) -> bool:
+def _concerns(problem: ClusterProblemBody, selected: Collection[str]) -> bool:
     """Return whether a problem involves a selected name, or has no subject."""
     subject = problem["subject"].partition(":")[2]
     processes = problem["processes"]
@@ -128,14 +126,18 @@ def _concerns(problem: Body, selected: Collection[str]) -> bool:
     )
 
 
-def _warnings(status: Body, selected: Iterable[str]) -> list[str]:
-    """Return the warnings that mention a selected name, or no host or application at all."""
-    all_names = [body["address_name"] for body in status["addresses"]]
-    all_names += [body["application_name"] for body in status["applications"]]
-    subjects = [as_namespec(name).removesuffix(":*") for name in selected]
-    return [
-        warning
-        for warning in status["warnings"]
-        if any(is_mentioned(name, [warning]) for name in subjects)
-        or not any(is_mentioned(name, [warning]) for name in all_names)
-    ]
+def _filter_warnings(part: StatusBody, selected: Collection[str]) -> None:
+    """Keep the warnings about the cluster, a selected name, or a remaining process or problem."""
+    related = {"", *(f"process:{namespec_of(each)}" for each in part["processes"])}
+    for problem in part["problems"]:
+        related.add(problem["subject"])
+        if problem["subject"].partition(":")[2] in selected:
+            related.update(f"process:{each['namespec']}" for each in problem["processes"])
+
+    def is_kept(subject: str) -> bool:
+        about = as_namespec(subject.partition(":")[2])
+        return subject in related or any(matches_name(name, about) for name in selected)
+
+    kept = [is_kept(each["subject"]) for each in part["warning_details"]]
+    part["warnings"] = list(compress(part["warnings"], kept))
+    part["warning_details"] = list(compress(part["warning_details"], kept))

@@ -6,9 +6,9 @@ through `printable`, so a name cannot inject escape sequences.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from rich.console import Console, RenderableType
 from rich.segment import Segment, Segments
@@ -16,6 +16,9 @@ from rich.text import Text
 
 from supvisors.base.plain_text import printable
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES, EventConsole
+
+if TYPE_CHECKING:
+    from supvisors.api.results import CopyBody, StateBody
 
 #: The width used if the output is not a terminal, so that nothing is wrapped.
 UNBOUNDED_WIDTH: Final = 10_000
@@ -26,8 +29,6 @@ _GAP: Final = 2
 _RIGHT_ALIGNED: Final = frozenset(
     {"LOADING", "PID", "UPTIME", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
 )
-
-Body = Mapping[str, Any]
 
 
 def open_console() -> Console:
@@ -100,7 +101,7 @@ def _wrapped(head: list[Text], body: list[list[Text]]) -> RenderableType:
     return table
 
 
-def state_text(body: Body, is_bad: bool = False) -> Text:
+def state_text(body: StateBody | CopyBody, is_bad: bool = False) -> Text:
     """Return the `statename` of a status in its colour, or in red if `is_bad` is set."""
     name = body["statename"]
     return Text(name, BAD if is_bad else STYLES.get(name, BUSY))
