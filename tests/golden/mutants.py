@@ -977,6 +977,9 @@ MUTANTS = (
     Mutant("reconcile", "start_throttled_on_host", "if busy or ", "if "),
     Mutant("reconcile", "start_throttled_except_failover", "PENDING_MAX + reserve", "PENDING_MAX"),
     Mutant("placement", "sick_host_avoided_by_failover", "if name not in left]", "]"),
+    Mutant(
+        "homes", "sick_home_avoided_by_failover", "without_unhealthy(slots, cause, names)", "names"
+    ),
     Mutant("status", "unmanaged_stop_overtakes_start", " or _has_overtaken_start(slot)", ""),
     Mutant("status", "unmanaged_stop_spares_local_start", ".is_stopped and is_ours", ".is_stopped"),
     Mutant(

@@ -75,6 +75,15 @@ def test_process_is_ready_only_when_it_is_running_and_has_passed() -> None:
     assert runs_first.record(CheckOutcome.PASSED) == "NONE"
 
 
+def test_unhealthy_process_does_not_become_ready_by_passing_its_readiness_check() -> None:
+    host = Host()
+    host.runs.running(DB)
+    assert host.record(CheckOutcome.LATE) == "LATE"
+    assert host.record(CheckOutcome.FAILED) == "UNHEALTHY"
+    assert host.record(CheckOutcome.PASSED) == "UNHEALTHY"
+    assert host.run.awaits_readiness
+
+
 def test_result_for_an_earlier_process_of_the_run_is_ignored() -> None:
     host = Host()
     host.runs.running(DB)

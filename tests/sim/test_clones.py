@@ -42,7 +42,9 @@ class Cluster(StarWorld):
     Tests check it by what the supervisords run. The usual checks assume one machine for each host.
     """
 
-    def __init__(self, topology: Topology, host: str, *, has_roster: bool = False) -> None:
+    def __init__(
+        self, topology: Topology, host: str, *, has_roster: bool = False, quorum: int | None = None
+    ) -> None:
         names: tuple[str, ...] = DIRECTORS if topology is MESH else NAMES[:4]
         names = NAMES if has_roster else names
         lists = dict.fromkeys(names, names)
@@ -54,6 +56,7 @@ class Cluster(StarWorld):
             programs={("shop", "db"): Program()},
             process_rules={"shop:db": rule},
             application_rules={"shop": ApplicationRule(1)},
+            quorum=quorum,
         )
         super().__init__(1, plans=lambda _rng: plan, workload=workload, has_machines=True)
         self.original = self.hosts[host]
@@ -253,6 +256,17 @@ def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(topology: 
         host.start_supervisord()
     cluster.wait(40.0)
     assert runs_db(cluster.original)
+
+
+def test_clone_of_a_fenced_host_does_not_lead_without_a_table() -> None:
+    cluster = Cluster(MESH, "alpha", quorum=1)
+    cluster.inject(Fault(0.0, "fence", ("beta", "alpha")))
+    cluster.wait(5.0)
+    assert cluster.state() is AddressState.ISOLATED
+    clone = cluster.clone(has_disk=False)
+    cluster.wait(90.0)
+    assert agent_of(clone.host).view.master is None
+    assert not runs_db(clone.host)
 
 
 def test_a_host_is_probed_at_its_new_ip_address_after_the_directors_restart() -> None:

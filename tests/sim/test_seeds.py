@@ -7,12 +7,17 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from tests.checker.history import NEVER, Action, Result
 from tests.checker.report import Exemption
 from tests.sim import baseline
 from tests.sim.__main__ import main
+from tests.sim.expected_state import unexplained
+from tests.sim.faults import Fault
 from tests.sim.runs import WORLDS, Outcome, run_seed, run_world, summary
-from tests.sim.scenarios import SCENARIOS
+from tests.sim.scenarios import SCENARIOS, Scenario
 from tests.sim.trace import Trace
+from tests.sim.workload import Program
 from tests.sim.world import World
 
 
@@ -26,41 +31,38 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
     assert not differences, "\n".join(differences)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("world", "seed"),
-    [
-        pytest.param("mesh", 320, id="a lost host's list adds a candidate"),
-        pytest.param("mesh", 396, id="a report of a removed program"),
-        pytest.param("mesh", 466, id="all replicas are drained"),
-        pytest.param("mesh", 526, id="the response to a start overtakes its last record"),
-        pytest.param("mesh", 894, id="a rolling restart overrides a restart"),
-        pytest.param("mesh", 1394, id="two rolling restarts and a missing agent"),
-        pytest.param("mesh", 3198, id="stop --all precedes the first host of a pattern"),
-        pytest.param("mesh", 3238, id="a clone of a fenced host has no table"),
-        pytest.param("mesh", 3283, id="the only host of a replica is lost"),
-        pytest.param("mesh", 3396, id="a restart ends copies on excluded hosts"),
-        pytest.param("mesh", 5026, id="a start with LOCAL during a recovery"),
-        pytest.param("mesh", 5028, id="a follower sees room that the master uses otherwise"),
-        pytest.param("mesh", 5030, id="new rules find a program at its limit of health restarts"),
-        pytest.param("mesh", 7137, id="an UNHEALTHY process passes its readiness check"),
-        pytest.param("nats", 3523, id="an earlier application starts behind a requirement"),
-        pytest.param("nats", 3663, id="an agent exits early in a shutdown"),
-        pytest.param("nats", 5067, id="a failing service restarts its application at the end"),
-        pytest.param("nats", 6014, id="only retries of replicas are running"),
-        pytest.param("nats", 7146, id="a halt coincides with the last health restart"),
-        pytest.param("star", 207, id="a stopped program is new on a member"),
-        pytest.param("star", 405, id="a shutdown during a rolling restart"),
-        pytest.param("star", 3658, id="a command is repeated after the quorum has grown"),
-        pytest.param("star", 5022, id="a retry waits for an init job"),
-        pytest.param("star", 5117, id="the retry of an optional init job delays no program"),
-        pytest.param("star", 6009, id="a failover avoids a host that was left as UNHEALTHY"),
-        pytest.param("star", 6016, id="a follower lacks the latest batch for a moment"),
-    ],
-)
-def test_seed_that_once_found_a_fault_passes(world: str, seed: int) -> None:
-    outcome = run_seed(world, seed)
-    assert not outcome.failures, outcome
+def test_rolling_restart_fails_when_a_second_one_takes_over_and_an_agent_is_missing() -> None:
+    rule = ProcessRule(start_sequence=1, single=False, addresses=("beta", "gamma"))
+    world = Scenario(
+        rules={"shop:web": rule},
+        programs={"shop:web": Program(stop_time_s=(8.0, 8.0))},
+        commands=tuple(
+            (at_s, "alpha", Action.ROLLING_RESTART, "shop:web") for at_s in (30.0, 31.0)
+        ),
+        faults=(Fault(32.0, "kill agent", ("gamma",), 40.0),),
+    ).world()
+    assert run_world(world).failures == {}
+    assert world.history.commands[0].result is Result.FAILED
+
+
+def test_program_needs_no_warning_while_a_restart_of_its_application_holds_it_back() -> None:
+    strategy = RunningFailureStrategy.RESTART_APPLICATION
+    rule = ProcessRule(start_sequence=1, addresses=("gamma",), running_failure_strategy=strategy)
+    world = Scenario(
+        rules=dict.fromkeys(("shop:db", "shop:web", "shop:slow"), rule),
+        programs={
+            "shop:db": Program(stop_time_s=(1.0, 1.0)),
+            "shop:slow": Program(stop_time_s=(8.0, 8.0)),
+        },
+        faults=(Fault(30.0, "crash", ("gamma", "shop:web")),),
+    ).world()
+
+    def check() -> None:
+        assert [run.program for run in world.history.runs if run.end_s == NEVER] == ["shop:slow"]
+        assert unexplained(world.hosts, world.workload, world.history) == []
+
+    world.scheduler.schedule(35.0, check)
+    assert run_world(world).failures == {}
 
 
 @pytest.mark.parametrize("name", SCENARIOS)

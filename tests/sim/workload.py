@@ -24,7 +24,7 @@ Key = tuple[str, str]
 Autorestart = Literal["never", "unexpected", "always", "random"]
 
 #: The first seed that generates every kind of placement, check and command. Lower seeds keep
-#: their simpler scenarios, because regression tests and mutants replay them.
+#: their simpler scenarios, because the tests of mutants replay them.
 FIRST_FULL_SEED: Final = 3000
 #: The first seed that also generates lasting faults, restart limits and changes of the rules.
 FIRST_RECOVERY_SEED: Final = 5000
