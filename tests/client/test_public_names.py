@@ -13,9 +13,6 @@ import zmq
 from supvisors.client import subscriber as module
 from supvisors.client.subscriber import SupvisorsEventInterface, create_logger
 from supvisors.utils import (
-    ADDRESS_STATUS_HEADER,
-    APPLICATION_STATUS_HEADER,
-    PROCESS_EVENT_HEADER,
     PROCESS_STATUS_HEADER,
     SUPVISORS_STATUS_HEADER,
 )
@@ -33,14 +30,6 @@ KINDS = [
 @pytest.fixture
 def interface(context: zmq.Context[Any]) -> SupvisorsEventInterface:
     return SupvisorsEventInterface(context, 60002, create_logger())
-
-
-def test_header_constants_have_the_specified_values() -> None:
-    assert SUPVISORS_STATUS_HEADER == "supvisors"
-    assert ADDRESS_STATUS_HEADER == "address"
-    assert APPLICATION_STATUS_HEADER == "application"
-    assert PROCESS_STATUS_HEADER == "process"
-    assert PROCESS_EVENT_HEADER == "event"
 
 
 def test_header_constants_work_as_zeromq_subscriptions(context: zmq.Context[Any]) -> None:

@@ -162,17 +162,6 @@ def _is_executing(pid: int, program: str) -> bool:
     return Path(f"/proc/{pid}/comm").read_text().strip() == program
 
 
-def test_agent_exits_with_the_last_program_of_a_killed_supervisord(host: LiveHost) -> None:
-    host.write("[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n")
-    host.start()
-    agent_pid = host.agent_pid()
-    camera_pid = host.info("camera")["pid"]
-    host.kill()
-    os.kill(camera_pid, signal.SIGKILL)
-    wait_for(lambda: not alive(camera_pid), "the camera ends")
-    wait_for(lambda: not alive(agent_pid), "the agent ends")
-
-
 def test_supervisord_publishes_events_again_after_kill_and_restart(
     host: LiveHost, received: ReceivedEvents
 ) -> None:

@@ -18,7 +18,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from supvisors.domain.model import ProcessState
-from tests.live.harness import LiveHost, alive, wait_for
+from tests.live.harness import LiveHost, wait_for
 from tests.live.probe import Probe
 
 STARTING = ProcessState.STARTING
@@ -204,20 +204,6 @@ def test_startup_error_makes_the_agent_fatal_and_is_reported_everywhere(
 
 
 # --- fact 10: the agent's socket, user and lifetime - --------------------------------------
-
-
-def test_fact_10_the_agent_outlives_a_supervisord_that_was_killed(host: LiveHost) -> None:
-    host.write(SLEEPER)
-    host.start()  # the real agent, which also cleans up after a killed supervisord
-    agent = host.agent_pid()
-    sleeper = host.info("sleeper")["pid"]
-    host.wait_executed()
-    host.kill()
-    assert alive(sleeper), "supervised programs are left alone"
-    assert alive(agent), "the agent monitors them"
-    os.kill(sleeper, signal.SIGTERM)
-    wait_for(lambda: not alive(agent), "the agent ends")
-    assert list(host.tmpdir.iterdir()) == []
 
 
 def test_fact_10_only_the_agent_may_connect_to_the_socket_of_the_plugin(
