@@ -74,4 +74,7 @@ def build_sanitized() -> Path:
 
 
 if __name__ == "__main__":
-    {"release": build_release, "sanitized": build_sanitized}[sys.argv[1]]()
+    if sys.argv[1] == "sanitized":
+        build_sanitized()
+    else:
+        build_release()
