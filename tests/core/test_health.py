@@ -419,6 +419,20 @@ def test_required_process_is_down_until_its_failover_has_started_it() -> None:
     assert [each["title"] for each in found["problems"]] == ["gamma is down: 1 process is moving"]
 
 
+@pytest.mark.parametrize(("is_required", "level"), [(True, "Down"), (False, "Degraded")])
+def test_outage_lasts_until_the_process_is_ready_on_its_new_host(
+    is_required: bool, level: str
+) -> None:
+    web = replace(MOVING, readiness=CHECKED.readiness, required=is_required)
+    cluster = started(db=ELSEWHERE, web=web)
+    checked(cluster, WEB, "gamma", CheckOutcome.PASSED)
+    lose("gamma")(cluster)
+    assert levels(agreed(cluster)) == (level, level)
+    checked(cluster, WEB, "beta", CheckOutcome.PASSED)
+    cluster.seconds(1)
+    assert levels(agreed(cluster)) == ("Degraded", "Healthy")
+
+
 def test_host_that_the_masters_probe_finds_dead_is_down_until_marked_as_switched_off() -> None:
     """Only the master knows the result of the probe, and all hosts must show the same."""
     cluster = ManagedCluster({DB: MOVING})

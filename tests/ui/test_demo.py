@@ -206,7 +206,7 @@ def test_clicking_a_truncated_name_does_not_scroll_its_cell(
 def test_availability_bars_show_how_each_application_fared(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
-    """The shop lost its required database for a moment, and the office has a broken printer."""
+    """The shop lost its required database for seconds, and the office has a broken printer."""
     tab = Tab(context, demo.link, "applications")
     for name, status in (("supvisors_http", "healthy"), ("office", "(down|degraded)")):
         bar = tab.row(name).get_by_role("img", name=re.compile(f"^Last 24 hours: {status} "))
@@ -214,7 +214,7 @@ def test_availability_bars_show_how_each_application_fared(
         expect(bar.locator("> * > *").last).to_be_visible()
     expect(tab.row("supvisors_http")).to_contain_text("100 %")
     tab.go("application?name=shop")
-    expect(tab.main).to_contain_text(re.compile("Availability, last 24 hours: down .*healthy"))
+    expect(tab.main).to_contain_text(re.compile("Availability, last 24 hours: down [1-9].*healthy"))
     expect(tab.main.locator(".availability .down").first).to_be_visible()
     expect(tab.main.locator(".availability")).to_have_text(re.compile(r"^\d\d?(\.\d+)? %$"))
 

@@ -162,7 +162,9 @@ class ProcessDiagnosis:
                     cluster, process, outcomes, held, applications.get(process.group)
                 )
             if process.forced and held is None and process.group not in OWN_GROUPS:
-                yield from self._lost(cluster, process, outcomes, down, down_hosts)
+                yield from self._lost(
+                    cluster, process, applications.get(process.group), outcomes, down, down_hosts
+                )
             elif down is not None:
                 yield down
         yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
@@ -241,15 +243,12 @@ class ProcessDiagnosis:
             reason = self._views.status(cluster, awaited).text
         else:
             return None
-        is_required = process.managed and process.rule.required
-        if self._processes.rule_of(process.group).operational_status:
-            is_required = application is not None and application.major_failure
         actions, obstacle = remedies.for_outage(cluster, process, outcomes, held)
         reason += f". It cannot be started now, because {obstacle}" if obstacle else ""
         last = process.newest.name if process.newest is not None else ""
         cause = ProblemCause.PROCESS_FAILED
         return _about(process, cause, "is down", warning, reason, last, actions)._replace(
-            impact=HealthLevel.DOWN if is_required else HealthLevel.DEGRADED,
+            impact=self._impact(process, application),
             is_down=True,
             blocked_by=next(
                 (
@@ -260,6 +259,13 @@ class ProcessDiagnosis:
                 "",
             ),
         )
+
+    def _impact(self, process: Process, application: ApplicationStatus | None) -> HealthLevel:
+        """Return the health status of an application while one of its processes does not serve."""
+        is_required = process.managed and process.rule.required
+        if self._processes.rule_of(process.group).operational_status:
+            is_required = application is not None and application.major_failure
+        return HealthLevel.DOWN if is_required else HealthLevel.DEGRADED
 
     def _has_quit(self, outcome: Outcome) -> bool:
         """Return whether a required program that is no job has exited with an expected code.
@@ -290,6 +296,7 @@ class ProcessDiagnosis:
         self,
         cluster: Cluster,
         process: Process,
+        application: ApplicationStatus | None,
         outcomes: Sequence[Outcome],
         down: Finding | None,
         down_hosts: Collection[str],
@@ -324,7 +331,7 @@ class ProcessDiagnosis:
             running = f"it now runs on {where}"
             yield found._replace(
                 reason=self._views.status(cluster, outcome).text if is_moving else running,
-                impact=HealthLevel.DEGRADED if is_moving else HealthLevel.HEALTHY,
+                impact=self._impact(process, application) if is_moving else HealthLevel.HEALTHY,
                 address=where,
                 lost_with=host,
                 has_moved=not is_moving,
