@@ -54,7 +54,7 @@ fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
-ui:  ## format, check and build the web UI from the sources in ui/
+ui: $(RUN)  ## format, check and build the web UI from the sources in ui/
 	@sh $(SETUP) ui
 	cd ui && npm run --silent fmt && npm run --silent check && npm run --silent build
 

@@ -107,7 +107,7 @@ def test_an_unauthenticated_socket_is_closed(host: Host, first: str | None) -> N
     with opened(host.anonymous) as socket:
         if first is not None:
             socket.send(first)
-        assert close_code(socket) == 4401
+        assert close_code(socket) == (4408 if first is None else 4401)
 
 
 @pytest.mark.parametrize("code", [1003, 1007, 1009])

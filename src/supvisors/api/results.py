@@ -68,9 +68,15 @@ class StrategiesBody(TypedDict):
 
 
 class PlanBody(TypedDict):
-    """A plan in progress: a sequence of starts and stops that the master is executing."""
+    """A plan in progress: a sequence of starts and stops that the master is executing.
+
+    `cause` is the kind of command or event, such as `stop_process`, `drain` or `host_lost`, and
+    `address` is the host that it names, or empty.
+    """
 
     plan_id: str
+    cause: str
+    address: str
     verb: str
     application_name: str
     active: list[str]

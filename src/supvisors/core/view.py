@@ -64,6 +64,7 @@ class PlanStatus:
         application: the application that is started or stopped as a whole, otherwise ''.
         waiting: the namespecs that are still waiting to start or stop.
         active: the namespecs that are starting or stopping.
+        cause, address: the `kind` and `address` of its `Cause`.
     """
 
     plan_id: str
@@ -72,6 +73,8 @@ class PlanStatus:
     waiting: tuple[str, ...] = ()
     active: tuple[str, ...] = ()
     why: str = ""
+    cause: str = ""
+    address: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -152,6 +152,8 @@ def test_status_lists_plans_and_only_restrictive_intents() -> None:
     assert status["plans"] == [
         {
             "plan_id": "p1",
+            "cause": "",
+            "address": "",
             "verb": "start",
             "application_name": "web",
             "active": ["web:web_1"],

@@ -179,7 +179,9 @@ def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
     it = ManagedCluster(ranks(db=1, web=2), ON_REQUEST)
     it.ask_master("start_application", "shop")
     why = "operator alpha#1: start_application shop"
-    assert it.core.view().plans == (PlanStatus("alpha#1", "start", "shop", (WEB,), (DB,), why),)
+    assert it.core.view().plans == (
+        PlanStatus("alpha#1", "start", "shop", (WEB,), (DB,), why, "start_application"),
+    )
     it.execute_all()
     assert it.core.view().plans == ()
     assert plan_notes(it) == [

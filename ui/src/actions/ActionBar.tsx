@@ -219,14 +219,19 @@ function RulesDialog({ action, off, end }: ConfirmationProps) {
   );
 }
 
+const withParams = <A extends Action>(action: A, more: object): A => ({
+  ...action,
+  params: { ...action.params, ...more },
+});
+
 export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const [typed, setTyped] = useState("");
   const { field, option } = action;
   const [entered, setMore] = useState<Params>({});
   const [hasOption, setOption] = useState(false);
-  const more = { ...entered, ...(hasOption && option?.params) };
+  const more: Params = { ...entered, ...(hasOption && option?.params) };
   const isMissing = !!field && !more[field.param];
-  const [command = "plan_", params] = action.dryRun ?? [];
+  const [command = "plan_start", params] = action.dryRun ?? [];
   const { conflicts, intents, master, rules } = clusterSummary.value;
   const version = JSON.stringify([conflicts, intents, master, rules]);
   const steps = useQuery(command, params && !isMissing ? { ...params, ...more } : null, {
@@ -309,11 +314,7 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
           />
         </label>
       )}
-      <Buttons
-        action={{ ...action, params: { ...action.params, ...more } }}
-        off={whyNot}
-        end={end}
-      />
+      <Buttons action={withParams(action, more)} off={whyNot} end={end} />
       <p class="reason">
         {whyNot
           ? `Unavailable: ${whyNot}`

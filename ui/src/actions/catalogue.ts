@@ -1,34 +1,42 @@
 // All actions of the web UI and the confirmation that each needs. The server defines the roles.
 import { computed } from "@preact/signals";
-import type { Params } from "../api/types";
+import type { DryRun, Outcome, ParamsOf, Returning } from "../api/types";
 import { applications, clusterSummary, hosts, processes, revision, seenBy } from "../state/cluster";
 import { copiesOf, isReachable, managed, members } from "../state/copies";
 import { formatList } from "../state/format";
 import { intents } from "../state/summary";
 
-export interface Action {
+type Call = {
+  [C in Returning<Outcome>]: {
+    command: C;
+    params: ParamsOf<C>;
+    /** A parameter that the user must enter or choose. It is passed to the dry run too. */
+    field?: { param: keyof ParamsOf<C>; label: string; options?: () => string[] };
+    /** Parameters that the user can add with a checkbox. They are passed to the dry run too. */
+    option?: { label: string; params: Partial<ParamsOf<C>> };
+  };
+}[Returning<Outcome>];
+
+type Untitled = Call & {
   label: string;
   /** The action and its target: "Stop shop:web". */
-  title: string;
-  command: string;
-  params: Params;
+  title?: string;
   /** Describes the effect. An action without this text needs no confirmation. */
   consequence?: string;
   /** The dry run whose steps a dialog shows. */
-  dryRun?: [`plan_${string}`, Params];
+  dryRun?: { [C in Returning<DryRun>]: readonly [C, ParamsOf<C>] }[Returning<DryRun>];
   /** The text that the user must type to confirm. */
   phrase?: string;
-  /** A parameter that the user must enter or choose. It is passed to the dry run too. */
-  field?: { param: string; label: string; options?: () => string[] };
-  /** Parameters that the user can add with a checkbox. They are passed to the dry run too. */
-  option?: { label: string; params: Params };
   /** In a bulk action, each command must finish before the next one is sent. */
   isSerial?: boolean;
   /** Why the action is currently disabled. */
   off?: string | false;
-}
+};
 
-type Untitled = Omit<Action, "title"> & { title?: string };
+export type Action = Untitled & { title: string };
+
+const VERBS = ["start", "restart", "stop"] as const;
+type Verb = (typeof VERBS)[number];
 
 const about = (target: string, actions: Untitled[]): Action[] =>
   actions.map((action) => ({ title: `${action.label} ${target}`, ...action }));
@@ -90,8 +98,8 @@ function moveAction(namespec: string): Untitled {
   return {
     label: "Move",
     command: "move_process",
-    params: { namespec },
-    dryRun: ["plan_on_host", { namespec, action: "move" }],
+    params: { namespec, address: "" },
+    dryRun: ["plan_on_host", { namespec, action: "move", address: "" }],
     field: {
       param: "address",
       label: "Target host",
@@ -166,17 +174,16 @@ export function processActions(namespec: string, isRequired: boolean): Action[] 
 
 /** The actions of a table row. Each has a preview, as no detail panel explains the process. */
 export function processRowActions(namespec: string): Action[] {
-  return processActions(namespec, false).map((action) =>
-    ["Start", "Restart", "Stop"].includes(action.label)
-      ? { ...action, dryRun: [`plan_${action.label.toLowerCase()}`, { name: namespec }] }
-      : action,
-  );
+  return processActions(namespec, false).map((action) => {
+    const verb = VERBS.find((each) => action.command === `${each}_process`);
+    return verb ? { ...action, dryRun: [`plan_${verb}`, { name: namespec }] } : action;
+  });
 }
 
 /** The actions on the copy of a process on one host. */
 export function copyActions(namespec: string, address: string): Action[] {
   const params = { namespec, address };
-  const onHost = (verb: string): Pick<Action, "command" | "params" | "dryRun"> => ({
+  const onHost = (verb: Verb): Call & Pick<Action, "dryRun"> => ({
     command: `${verb}_on_host`,
     params,
     dryRun: ["plan_on_host", { ...params, action: verb }],
@@ -222,10 +229,11 @@ export function copyActions(namespec: string, address: string): Action[] {
 export function applicationActions(name: string, isManaged: boolean): Action[] {
   const namespec = `${name}:*`;
   const rolling = { namespec, at_a_time: 1 };
-  const action = (verb: string): Pick<Action, "command" | "params" | "dryRun"> => ({
-    command: `${verb}_${isManaged ? "application" : "process"}`,
-    params: isManaged ? { name } : { namespec },
-    dryRun: [`plan_${verb}`, { name: isManaged ? name : namespec }],
+  const action = <V extends Verb>(verb: V) => ({
+    ...(isManaged
+      ? { command: `${verb}_application` as const, params: { name } }
+      : { command: `${verb}_process` as const, params: { namespec } }),
+    dryRun: [`plan_${verb}`, { name: isManaged ? name : namespec }] as const,
   });
   void revision.value;
   const names = members.value.get(name) ?? [];
@@ -307,7 +315,7 @@ export function hostActions(name: string): Action[] {
       label: "Set log level",
       title: `Set the log level of ${name}`,
       command: "change_log_level",
-      params: { address: name },
+      params: { address: name, level: "" },
       field: {
         param: "level",
         label: "Level",
@@ -320,10 +328,11 @@ export function hostActions(name: string): Action[] {
 
 export function clusterActions(): Action[] {
   const stops = "Every program on every host stops, in the order that the rules define.";
-  const actions: Omit<Action, "title" | "params">[] = [
+  const actions: Untitled[] = [
     {
       label: "Start all applications",
       command: "restart_sequence",
+      params: {},
       dryRun: ["plan_start_all", {}],
       consequence:
         "Every application that has a start sequence starts, even if an operator has stopped it.",
@@ -331,6 +340,7 @@ export function clusterActions(): Action[] {
     {
       label: "Stop all applications",
       command: "stop_all_applications",
+      params: {},
       dryRun: ["plan_stop_all", {}],
       consequence:
         "Every managed application stops, and stays stopped until an operator starts it.",
@@ -338,7 +348,8 @@ export function clusterActions(): Action[] {
     {
       label: "Start any matching process",
       command: "start_any_process",
-      dryRun: ["plan_start_any", {}],
+      params: { pattern: "" },
+      dryRun: ["plan_start_any", { pattern: "" }],
       field: { param: "pattern", label: "Pattern" },
       option: onThisHost(),
       consequence:
@@ -347,22 +358,25 @@ export function clusterActions(): Action[] {
     {
       label: "Apply rules",
       command: "apply_rules",
+      params: {},
       consequence: "The configured rules file replaces the rules of all hosts.",
     },
     {
       label: "Restart cluster",
       command: "restart",
+      params: {},
       phrase: `restart cluster of ${seenBy.value}`,
       consequence: `${stops} Then every supervisord restarts.`,
     },
     {
       label: "Shut down cluster",
       command: "shutdown",
+      params: {},
       phrase: `shut down cluster of ${seenBy.value}`,
       consequence: `${stops} Then every supervisord exits. You cannot start them again from the web UI.`,
     },
   ];
-  return actions.map((action) => ({ ...action, title: action.label, params: {} }));
+  return actions.map((action) => ({ ...action, title: action.label }));
 }
 
 /** Label, strategy, and what it does to each conflict. */

@@ -7,7 +7,7 @@ import type { Outcome, Plan } from "../api/types";
 import { progressText } from "../components/plans";
 import { State } from "../components/text";
 import { clusterState, clusterSummary, isJoined } from "../state/cluster";
-import { pieces, type Tone } from "../state/format";
+import type { Tone } from "../state/format";
 import type { Action } from "./catalogue";
 
 export type Result = [tone: Tone, word: string, detail: string];
@@ -44,7 +44,7 @@ export async function sendCommand(action: Action, place: string): Promise<void> 
 
 /** Sends a command, and describes its outcome. */
 export const resultOf = ({ command, params }: Action): Promise<Result> =>
-  perform<Outcome>(command, params).then(answered, refused);
+  perform(command, params).then(answered, refused);
 
 function endOf({ command }: Action, streamBefore: string): string | false {
   const { conflicts, plans, stream } = clusterSummary.value;
@@ -72,15 +72,15 @@ function refused({ fault, message }: ApiError): Result {
   ];
 }
 
-/** Matches a plan by its reason text, because the request ID arrives only with the outcome. */
-function isPlanOf({ command, params }: Action, { why }: Plan): boolean {
-  if (command === "conciliate") return why.startsWith(`${params.strategy}:`);
-  const target = `${params.name ?? params.namespec}`;
-  const words = pieces(why);
-  return (
-    words.includes(command) &&
-    words.some((word) => word === target || word.replace(/:.*/, ":*") === target)
-  );
+/** Matches a plan by its cause and target, because the request ID arrives only with the outcome. */
+function isPlanOf({ command, params }: Action, plan: Plan): boolean {
+  if (command === "conciliate") return plan.cause === "conflict";
+  if (command === "drain") return plan.cause === command && plan.address === params.name;
+  const target = "name" in params ? params.name : "namespec" in params && params.namespec;
+  const isTarget = (name: string) =>
+    [name, name.replace(/:.*/, ""), name.replace(/:.*/, ":*")].some((each) => each === target);
+  const verbOf = (name: string) => name.split("_")[0];
+  return verbOf(plan.cause) === verbOf(command) && [...plan.active, ...plan.waiting].some(isTarget);
 }
 
 function CommandCard({ sent }: { sent: SentCommand }) {

@@ -16,8 +16,9 @@ import {
   ShieldOff,
   Square,
 } from "lucide-preact";
+import type { Command } from "../api/types";
 
-const ICONS: Record<string, LucideIcon> = {
+const ICONS: Partial<Record<Command, LucideIcon>> = {
   start_process: Play,
   start_application: Play,
   restart_sequence: Play,
@@ -45,12 +46,12 @@ const ICONS: Record<string, LucideIcon> = {
   shutdown: Power,
 };
 
-export function CommandIcon({ command }: { command: string }) {
+export function CommandIcon({ command }: { command: Command }) {
   const Icon = ICONS[command];
   return Icon ? <Icon /> : null;
 }
 
 /** Returns whether a command leaves a program stopped or a host fenced, or interrupts the cluster. */
-export const isDestructive = (command: string) =>
+export const isDestructive = (command: Command) =>
   command.startsWith("stop_") ||
   ["disable", "drain", "fence", "conciliate", "keep_copy", "restart", "shutdown"].includes(command);

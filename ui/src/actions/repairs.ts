@@ -1,11 +1,12 @@
 // Turns the commands that the server suggests for a problem into actions with a confirmation.
-import type { ClusterProblem, Params } from "../api/types";
+import type { ClusterProblem, Command } from "../api/types";
 import { type Action, applicationActions, hostActions, processActions } from "./catalogue";
 
 type Confirmation = Partial<Pick<Action, "consequence" | "dryRun" | "phrase">>;
 
-function confirmationOf(command: string, params: Params): Confirmation {
-  const { name = "", namespec = "", address = "" } = params;
+function confirmationOf(command: Command, params: Record<string, unknown>): Confirmation {
+  const text = (key: string) => `${params[key] ?? ""}`;
+  const [name, namespec, address] = [text("name"), text("namespec"), text("address")];
   const onHost = (action: string, consequence: string): Confirmation => ({
     consequence,
     dryRun: ["plan_on_host", { namespec, action, address }],
@@ -29,13 +30,13 @@ function confirmationOf(command: string, params: Params): Confirmation {
     case "absent":
       return {
         consequence: `The quorum no longer counts ${name}, but a quorum that is already lost is not restored. Do this only if the host is really switched off. The mark is removed when it returns.`,
-        phrase: `${name}`,
+        phrase: name,
       };
   }
   const known = [
-    ...hostActions(`${name}`),
-    ...applicationActions(`${name}`, true),
-    ...processActions(`${namespec}`, false),
+    ...hostActions(name),
+    ...applicationActions(name, true),
+    ...processActions(namespec, false),
   ].find((action) => action.command === command);
   return {
     consequence: known?.consequence ?? `This sends the command ${command}.`,
@@ -46,5 +47,7 @@ function confirmationOf(command: string, params: Params): Confirmation {
 
 /** Problems appear without warning, possibly under the pointer, so every repair is confirmed. */
 export function repairAction({ label, command, params }: ClusterProblem["actions"][0]): Action {
-  return { label, title: label, command, params, ...confirmationOf(command, params) };
+  // The server has chosen the command and its parameters.
+  const action = { label, title: label, command, params } as Action;
+  return { ...action, ...confirmationOf(action.command, params) };
 }

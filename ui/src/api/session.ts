@@ -1,6 +1,6 @@
 // This browser's session token, and the calls that use plain HTTP instead of the WebSocket.
 import { stored } from "./stored";
-import type { Problem } from "./types";
+import type { Problem, Session } from "./types";
 
 export const token = stored("session");
 
@@ -44,7 +44,7 @@ export async function call<T>(
 export async function signIn(secret: string, isTicket = false): Promise<void> {
   if (isTicket) {
     const body = JSON.stringify({ ticket: secret });
-    token.value = (await call<{ token: string }>("session", { method: "POST", body })).token;
+    token.value = (await call<Session>("session", { method: "POST", body })).token;
   } else {
     await call("me", {}, secret).catch(({ fault, message }) => {
       throw new ApiError({ fault, detail: fault === "UNAUTHORIZED" ? WRONG_TOKEN : message });

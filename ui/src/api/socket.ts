@@ -1,7 +1,7 @@
 // The tab's WebSocket connection. It reconnects automatically, and never resends a command.
 import { batch, signal } from "@preact/signals";
 import { ApiError, CONNECTION_LOST, token } from "./session";
-import type { Caller, Message, Params, Results } from "./types";
+import type { Caller, Command, Message, ParamsOf, Results } from "./types";
 
 const PING_PERIOD_MS = 1000;
 /** Reconnect after this many periods of silence, as a network failure may not close the socket. */
@@ -55,7 +55,7 @@ export function connect(): void {
   socket.onopen = () => send(auth ? { auth } : { anonymous: true });
   socket.onmessage = ({ data }) => batch(() => JSON.parse(data).forEach(handleMessage));
   socket.onclose = ({ code, reason }) => {
-    if (code !== UNAUTHORIZED || !reason.includes("valid token")) retryLater(reason);
+    if (code !== UNAUTHORIZED) retryLater(reason);
     else if (!auth) drop("locked");
     else {
       isTokenLost.value = true;
@@ -143,18 +143,20 @@ export function follow(body: () => object, handle: (message: Message) => void): 
 }
 
 /** Runs a command and returns its result. Throws `ApiError` on failure. */
-export function perform<T>(command: string, params: Params): Promise<T> {
+export function perform<C extends Command>(command: C, params: ParamsOf<C>): Promise<Results[C]> {
   return new Promise((resolve, reject) => {
     request({ do: command, params }, (message) =>
-      message.event === "error" ? reject(new ApiError(message.data)) : resolve(message.data as T),
+      message.event === "error"
+        ? reject(new ApiError(message.data))
+        : resolve(message.data as Results[C]),
     );
   });
 }
 
 /** Runs a read-only command, with limited concurrency. It is not sent if aborted while queued. */
-export async function ask<C extends keyof Results>(
+export async function ask<C extends Command>(
   command: C,
-  params: Params,
+  params: ParamsOf<C>,
   abort: AbortSignal,
 ): Promise<Results[C]> {
   while (runningQueries >= QUERIES_MAX) await new Promise<void>((go) => waiting.push(go));

@@ -1,47 +1,67 @@
-// The types that the HTTP server sends. See docs/http-api.md and supvisors/api/results.py.
+// The types of the API. `npm run types` generates their definitions from the OpenAPI document.
+import type { components, operations } from "../../../build/openapi";
 
-export interface AddressBody {
-  address_name: string;
-  statename: string;
-  /** Unix time in ms of the last heartbeat, on that host's clock and the local one; 0 if none. */
-  remote_time: number;
-  local_time: number;
-  loading: number;
-}
+type Schemas = components["schemas"];
 
-export interface ApplicationBody {
-  application_name: string;
-  statename: string;
-  major_failure: boolean;
-  minor_failure: boolean;
-}
+export type AddressBody = Schemas["AddressBody"];
+export type ApplicationBody = Schemas["ApplicationBody"];
+export type ProcessBody = Schemas["ProcessBody"];
+export type HealthBody = Schemas["HealthBody"];
+export type Plan = Schemas["PlanBody"];
+export type ClusterProblem = Schemas["ClusterProblemBody"];
+export type Output = Schemas["OutputBody"];
+export type Outcome = Omit<Schemas["OutcomeBody"], "result">;
+export type HistoryEntry = Schemas["HistoryEntryBody"];
+export type Availability = Schemas["AvailabilityBody"];
+export type DryRun = Schemas["DryRunBody"];
+export type HostSample = Schemas["HostStatistics"];
+export type ProcessSample = Schemas["ProcessStatistics"];
+export type Why = Schemas["WhyBody"];
+export type ProcessReason = Schemas["ProcessReasonBody"];
+export type HostFacts = Schemas["FactsBody"];
+export type Copies = Schemas["CopyCountsBody"];
+export type AvailabilityPeriod = Schemas["AvailabilityPeriod"];
+export type Session = Schemas["SessionBody"];
+export type Rule = Schemas["ApplicationRuleBody" | "ProcessRuleBody"] & { managed: boolean };
+export type HealthStatus = Schemas["SummaryBody"]["cluster_health"];
+export type Problem = Pick<Schemas["ProblemBody"], "fault" | "detail">;
+export type Params = Schemas["ActionBody"]["params"];
 
-export interface ProcessBody {
-  application_name: string;
-  process_name: string;
-  statename: string;
-  expected_exit: boolean;
-  /** POSIX seconds on the clock of its host; 0 for never. */
-  last_event_time: number;
-  addresses: string[];
-}
+type Json<Body> = { content: { "application/json": Body } };
+type Given<Part> = [NonNullable<Part>] extends [never] ? unknown : NonNullable<Part>;
 
-export interface HealthBody {
-  application_name: string;
-  process_name: string;
-  address: string;
-  statecode: number;
-  statename: string;
-  reason: string;
-}
+export type Command = keyof operations;
 
-export interface ExitFacts {
-  exit_code: number | null;
-  signal: number | null;
-  run_time_ms: number | null;
-  spawn_error: string;
-  restarts: number;
-}
+/** The parameters of a command. Those of the path, query and body are one object on a WebSocket. */
+export type ParamsOf<C extends Command> = {
+  [K in Command]: object &
+    Given<operations[K]["parameters"]["path"]> &
+    Given<operations[K]["parameters"]["query"]> &
+    (operations[K] extends { requestBody: Json<infer Body> }
+      ? string extends keyof Body
+        ? unknown
+        : Body
+      : unknown);
+}[C];
+
+export type Results = {
+  [C in Command]: operations[C]["responses"] extends
+    | { 200: Json<infer Body> }
+    | { 202: Json<infer Body> }
+    ? Body
+    : unknown;
+};
+
+/** The commands that have a certain type of result. */
+export type Returning<Result> = { [C in Command]: Results[C] extends Result ? C : never }[Command];
+
+// The messages of the WebSocket, which OpenAPI cannot describe. See docs/http-api.md.
+
+export type ClusterSummary = Schemas["SummaryBody"] & { agent: boolean };
+export type ExitFacts = Pick<
+  HostFacts,
+  "exit_code" | "signal" | "run_time_ms" | "spawn_error" | "restarts"
+>;
 
 export type Facts = ExitFacts & { reason: string };
 
@@ -74,67 +94,6 @@ export interface Gap {
   source?: [address: string, boot: string];
 }
 
-export interface Plan {
-  plan_id: string;
-  verb: string;
-  application_name: string;
-  active: string[];
-  waiting: string[];
-  why: string;
-}
-
-export interface Intent {
-  kind: string;
-  name: string;
-  address: string;
-  wanted: string;
-  by: string;
-  why: string;
-}
-
-export type Copies = { running: number; expected?: number };
-export type HealthStatus = "Healthy" | "Progressing" | "Degraded" | "Down";
-
-export interface ClusterProblem {
-  /** The same for as long as the problem lasts, such as "host_down:alpha". */
-  id: string;
-  /** See docs/health-status.md. New causes may be added. */
-  cause: string;
-  /** "host:NAME", "process:NAMESPEC", "application:NAME" or "". */
-  subject: string;
-  title: string;
-  reason: string;
-  /** Those that are down come first. `address` is the new host of one that has moved. */
-  processes: { namespec: string; has_moved: boolean; address: string; reason: string }[];
-  /** How many processes were left out. */
-  more: number;
-  actions: { label: string; command: string; params: Params }[];
-}
-
-export interface ClusterSummary {
-  address: string;
-  agent: boolean;
-  stream: string;
-  master: string;
-  quorum: boolean;
-  rules: string;
-  plans: Plan[];
-  intents: Intent[];
-  /** The applications that the rules file defines. */
-  managed: string[];
-  /** By namespec. A managed process that is not listed has as many copies as it should. */
-  copies: Record<string, Copies>;
-  application_copies: Record<string, Copies>;
-  conflicts: string[];
-  fenced: string[];
-  absent: string[];
-  warnings: string[];
-  cluster_health: HealthStatus;
-  application_health: Record<string, HealthStatus>;
-  /** The worst first. */
-  problems: ClusterProblem[];
-}
-
 export interface Snapshot {
   supvisors: { statename: string } | null;
   summary: ClusterSummary;
@@ -151,132 +110,6 @@ export interface Caller {
   /** The required role for each command that this caller may not run. */
   needs: Record<string, string>;
 }
-
-export interface Output {
-  address: string;
-  text: string;
-  offset: number;
-  file: string;
-  more: boolean;
-  gap: boolean;
-}
-
-export interface Problem {
-  fault: string;
-  detail: string;
-}
-
-export interface Outcome {
-  request: string;
-  done?: boolean;
-  detail?: string;
-}
-
-export interface HistoryEntry {
-  date_ms: number;
-  kind: string;
-  who: string;
-  what: string;
-  why: string;
-  failure: boolean;
-}
-
-export type AvailabilityPeriod = Record<
-  `${"start" | "end" | "healthy" | "progressing" | "degraded" | "down" | "stopped" | "unknown"}_ms`,
-  number
->;
-
-export interface Availability {
-  /** Absent if all the time was stopped or unknown. */
-  percent?: number;
-  total: AvailabilityPeriod;
-  periods: AvailabilityPeriod[];
-}
-
-export interface DryRun {
-  steps: { step: number; verb: string; namespec: string; address: string }[];
-  down: string[];
-  problems: string[];
-  notes: string[];
-}
-
-export interface HostSample {
-  date_ms: number;
-  cpu_count: number;
-  cpu_percent: number;
-  memory_used_bytes: number;
-  memory_total_bytes: number;
-  load: number[];
-  disks: { path: string; used_bytes: number; total_bytes: number }[];
-  network_received_bytes_per_s: number;
-  network_sent_bytes_per_s: number;
-}
-
-export interface ProcessSample {
-  date_ms: number;
-  cpu_percent: number;
-  memory_bytes: number;
-}
-
-export interface Rule {
-  managed: boolean;
-  start_sequence: number;
-  process_name?: string;
-  required?: boolean;
-}
-
-export interface Why {
-  addresses: string[];
-  managed: boolean;
-  rule: Omit<Rule, "managed">;
-  wanted: string;
-  wanted_why: string;
-  arguments: string;
-  decided: string;
-  places: { address: string; refused: string }[];
-  transitions: { date_ms: number; address: string; to: string; why: string }[];
-}
-
-export interface ProcessReason {
-  namespec: string;
-  start_sequence: number;
-  required: boolean;
-  wait_exit: boolean;
-  /** Application names and namespecs. */
-  requires: string[];
-  state: string;
-  reason: string;
-  /** The host, process or application that the reason is about, or "". */
-  subject: string;
-  why: string;
-}
-
-export interface HostFacts extends ExitFacts {
-  address: string;
-  statename: string;
-  expected: boolean;
-  pid: number;
-  event_time_ms: number;
-  cause: string;
-  health: string;
-  health_reason: string;
-}
-
-/** The result types of the read-only commands. */
-export interface Results {
-  apply_rules: { result: { source: string; changes: string[]; warnings: string[] } };
-  why: Why;
-  why_application: ProcessReason[];
-  get_process_facts: HostFacts[];
-  get_process_rules: Rule[];
-  get_application_rules: Rule;
-  get_history: HistoryEntry[];
-  get_availability: Availability;
-  get_statistics_history: { host: HostSample[]; process: ProcessSample[] };
-  [dryRun: `plan_${string}`]: DryRun;
-}
-
-export type Params = Record<string, string | number | boolean>;
 
 interface Payloads {
   hello: Caller;

@@ -106,23 +106,25 @@ function RowActions({ spec, name, isCursor, ask }: RowActionsProps) {
   }).value;
   return (
     <div role="gridcell" class="col-actions">
-      {(JSON.parse(reasons) as [string, string, string][]).map(([label, off, command]) => (
-        <button
-          type="button"
-          key={label}
-          class={isDestructive(command) ? "destructive" : undefined}
-          tabIndex={isCursor ? 0 : -1}
-          aria-label={`${label} ${spec.nouns[0]} ${name}`}
-          aria-disabled={!!off}
-          title={off ? `${label} is unavailable: ${off}` : label}
-          onClick={(event) => {
-            if (off) showNotice(`${label} is unavailable for ${name}: ${off}`);
-            else if (isDeliberate(event)) ask({ name, label });
-          }}
-        >
-          <CommandIcon command={command} />
-        </button>
-      ))}
+      {(JSON.parse(reasons) as [string, string, Action["command"]][]).map(
+        ([label, off, command]) => (
+          <button
+            type="button"
+            key={label}
+            class={isDestructive(command) ? "destructive" : undefined}
+            tabIndex={isCursor ? 0 : -1}
+            aria-label={`${label} ${spec.nouns[0]} ${name}`}
+            aria-disabled={!!off}
+            title={off ? `${label} is unavailable: ${off}` : label}
+            onClick={(event) => {
+              if (off) showNotice(`${label} is unavailable for ${name}: ${off}`);
+              else if (isDeliberate(event)) ask({ name, label });
+            }}
+          >
+            <CommandIcon command={command} />
+          </button>
+        ),
+      )}
     </div>
   );
 }

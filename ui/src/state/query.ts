@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api/session";
 import { ask } from "../api/socket";
-import type { Params, Results } from "../api/types";
+import type { Command, ParamsOf, Results } from "../api/types";
 import { isJoined } from "./cluster";
 
 /** The delay avoids queries for rows that only scroll past. */
@@ -45,9 +45,9 @@ const RETRY_MS = 5000;
  *
  * The query repeats after `everyMs`, after a disconnection or an error, and when `version` changes.
  */
-export function useQuery<C extends keyof Results>(
+export function useQuery<C extends Command>(
   command: C,
-  params: Params | null,
+  params: ParamsOf<C> | null,
   { everyMs = Infinity, version }: { everyMs?: number; version?: unknown } = {},
 ): Answer<Results[C]> {
   const key = JSON.stringify([command, params]);

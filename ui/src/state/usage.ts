@@ -3,7 +3,6 @@ import { effect, signal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import { ApiError } from "../api/session";
 import { perform, serverNowMs, tickMs } from "../api/socket";
-import type { HostSample, ProcessSample } from "../api/types";
 import { hosts, isJoined, processes } from "./cluster";
 import { isReachable } from "./copies";
 import { repeat } from "./query";
@@ -82,13 +81,10 @@ export class Meter<Value> {
   }
 }
 
-export const hostMeter = new Meter((name) =>
-  perform<HostSample & { unavailable: string[] }>("get_host_statistics", { name }),
-);
+export const hostMeter = new Meter((name) => perform("get_host_statistics", { name }));
 
 export const processMeter = new Meter(async (name) => {
-  type Named = ProcessSample & { namespec: string };
-  const samples = await perform<Named[]>("get_process_statistics", { name });
+  const samples = await perform("get_process_statistics", { name });
   return new Map(samples.map((sample) => [sample.namespec, sample]));
 });
 

@@ -245,6 +245,8 @@ def _plan(plan: PlanStatus) -> dict[str, object]:
         "active": list(plan.active),
         "waiting": list(plan.waiting),
         "why": plan.why,
+        "cause": plan.cause,
+        "address": plan.address,
     }
 
 

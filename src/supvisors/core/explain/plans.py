@@ -186,6 +186,8 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
         tuple(sorted(waiting.keys() - active, key=lambda name: (waiting[name], name))),
         tuple(sorted(active)),
         "; ".join([explain.describe(plan.cause, plan.application), *waits]),
+        cause.kind.value,
+        cause.address,
     )
 
 

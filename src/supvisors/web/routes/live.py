@@ -79,7 +79,7 @@ class LiveRoute:
     async def _sign_in(self, socket: WebSocket) -> HttpCaller:
         first: dict[str, Any] = {}
         with contextlib.suppress(TimeoutError, HttpError):
-            async with asyncio.timeout(limits.HEADER_TIMEOUT_S):
+            async with asyncio.timeout(limits.HEADER_TIMEOUT_S) as timeout:
                 first = bodies.parse_object(await _receive(socket))
         match first:
             case {"auth": str(secret)}:
@@ -88,7 +88,7 @@ class LiveRoute:
                 return await self.access.identify(socket, None)
         choices = '{"auth":"TOKEN"} or {"anonymous":true}'
         text = f"authentication required. Hint: send {choices} within {limits.HEADER_TIMEOUT_S} s"
-        raise HttpError("UNAUTHORIZED", text)
+        raise HttpError("REQUEST_TIMEOUT" if timeout.expired() else "UNAUTHORIZED", text)
 
 
 class _Connection:

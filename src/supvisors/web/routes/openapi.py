@@ -131,10 +131,20 @@ def _command(spec: CommandSpec, schemas: _Json) -> _Json:
     return {
         "parameters": [*in_path, _parameter(_KEY, "header")],
         "requestBody": _body(others),
-        "responses": {
-            s: _response(text, {JSON: OutcomeBody}, schemas) for s, text in statuses.items()
-        },
+        "responses": {s: _outcome(text, spec, schemas) for s, text in statuses.items()},
     }
+
+
+def _outcome(description: str, spec: CommandSpec, schemas: _Json) -> _Json:
+    """Return the response to a POST, with the command's own type for `result` if it has one."""
+    response = _response(description, {JSON: OutcomeBody}, schemas)
+    if spec.result not in (None, str):
+        result = _response("", {JSON: spec.result}, schemas)["content"][JSON]["schema"]
+        outcome = schemas["OutcomeBody"] | {"title": f"{spec.name} outcome"}
+        outcome["properties"] = outcome["properties"] | {"result": result}
+        schemas[f"{spec.name}_outcome"] = outcome
+        response["content"][JSON]["schema"] = {"$ref": f"#/components/schemas/{spec.name}_outcome"}
+    return response
 
 
 def _other(spec: RouteSpec, schemas: _Json) -> _Json:
