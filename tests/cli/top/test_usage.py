@@ -10,6 +10,7 @@ import pytest
 from supvisors.cli.top import usage
 from supvisors.cli.top.port_reader import now_s
 from supvisors.cli.top.text import size_text
+from supvisors.client.methods import CommandMethods
 from tests.live.harness import wait_for
 
 
@@ -18,12 +19,13 @@ def test_only_needed_hosts_are_polled_and_outdated_figures_are_not_shown(
 ) -> None:
     asked: list[str] = []
 
-    def call_rpc(_method: str, host: str) -> Any:
-        asked.append(host)
-        return [{"namespec": "shop:db", "cpu_percent": 1.0, "memory_bytes": 2}]
+    class Agent(CommandMethods):
+        def _call(self, _name: str, *params: Any) -> Any:
+            asked.extend(params)
+            return [{"namespec": "shop:db", "cpu_percent": 1.0, "memory_bytes": 2}]
 
     started_s = now_s()
-    with closing(usage.UsageReader(call_rpc)) as reader:
+    with closing(usage.UsageReader(Agent)) as reader:
         wait_for(lambda: reader.process("shop:db", "beta", started_s, is_shown=True), "a figure")
     assert set(asked) == {"beta"}
     assert reader.process("shop:db", "gamma", started_s, is_shown=True) is None, "it has moved"

@@ -25,7 +25,7 @@ from supvisors.cli.setup.event_port import (
     configured_event_port,
     curve_keys_of,
 )
-from supvisors.cli.top.agent_client import AgentClient
+from supvisors.cli.top.agent_client import AgentConnection
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Controller
 from supvisors.cli.top.port_reader import PortReader
@@ -66,7 +66,7 @@ def top(
         reader = PortReader(host, event_port, curve)
     except ValueError as error:
         raise CommandError(str(error), "correct --host, --key or --server-key") from error
-    with closing(reader), closing(AgentClient(server, reader, is_read_only=watch)) as agent:
+    with closing(reader), closing(AgentConnection(server, reader, is_read_only=watch)) as agent:
         if not all(map(os.isatty, range(3))):
             raise CommandError("'supvisors top' needs a terminal", "use 'supvisors status' instead")
         from supvisors.cli.top.terminal import TopApp

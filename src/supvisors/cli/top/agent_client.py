@@ -10,17 +10,15 @@ import math
 import queue
 from concurrent.futures import Future
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from supvisors.api.results import HistoryEntryBody, SummaryBody
 from supvisors.cli.remote.invoke import in_thread
-from supvisors.cli.remote.server import call_rpc
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, PortReader, now_s
 from supvisors.cli.top.usage import UsageReader
-from supvisors.client import supervisord
 from supvisors.client.errors import CommandError
-from supvisors.client.supervisord import Server
+from supvisors.client.supervisord import AgentClient, Server
 
 #: The pause between two polls is the duration of a poll divided by `TIME_SHARE`, within these
 #: bounds. This limits the share of the agent's time that `top` uses.
@@ -48,7 +46,7 @@ def pause_after(began_s: float) -> float:
     return min(PAUSE_MAX_S, max(PAUSE_MIN_S, (now_s() - began_s) / TIME_SHARE))
 
 
-class AgentClient:
+class AgentConnection:
     """Polls the cluster summary and the history in a thread, and sends commands.
 
     Args:
@@ -70,7 +68,7 @@ class AgentClient:
         self._stale_at_s = math.inf
         self._history_polled_s = now_s() - HISTORY_S
         self._poller = Poller(self._poll)
-        self.usage = UsageReader(self.call_rpc)
+        self.usage = UsageReader(self.client)
 
     @property
     def problem(self) -> str:
@@ -89,15 +87,15 @@ class AgentClient:
             return self._server
         return "disconnected from the agent" if self._reader.is_disconnected else ""
 
-    def call_rpc(self, method: str, *params: object) -> Any:
-        """Call a method of the displayed agent and return the result. This call blocks.
+    def client(self) -> AgentClient:
+        """Return a client for queries to the displayed agent.
 
         Raises:
-            CommandError: the agent is unavailable or is a different one, or the call failed.
+            CommandError: the agent is unavailable or is a different one.
         """
         if isinstance(self._server, str) or self.summary["stream"] != self._reader.stream:
             raise CommandError(self.problem or _NO_RESPONSE_YET)
-        return call_rpc(self._server, method, *params)
+        return _query_client(self._server)
 
     def send_command(self, action: str, name: str, host: str = "") -> Future[str]:
         """Send a command in a thread, restricted to `host` if one is given.
@@ -121,7 +119,7 @@ class AgentClient:
         except CommandError as error:
             raise CommandError(f"not sent: {error}") from error
         notes: list[str] = []
-        agent = supervisord.AgentClient(self._server, notes.append)
+        agent = AgentClient(self._server, notes.append)
         if action in ("move", "keep"):
             (agent.move_process if action == "move" else agent.keep_copy)(name, host)
             return ". ".join([f"{name} is running on {host}", *notes])
@@ -141,7 +139,7 @@ class AgentClient:
         try:
             self.summary = _fetch_summary(self._server, stream)
             seconds = math.ceil(began_s - self._history_polled_s) + OVERLAP_S
-            self.history.put(call_rpc(self._server, "get_history", seconds))
+            self.history.put(_query_client(self._server).get_history(seconds=seconds))
         except CommandError as error:
             self._problem = str(error)
             return PAUSE_MIN_S
@@ -152,8 +150,12 @@ class AgentClient:
         return pause_s
 
 
+def _query_client(server: Server) -> AgentClient:
+    return AgentClient(server, warn=lambda _text: None)  # only commands have warnings
+
+
 def _fetch_summary(server: Server, stream: str) -> SummaryBody:
-    summary: SummaryBody = call_rpc(server, "get_summary")
+    summary = _query_client(server).get_summary()
     if summary["stream"] != stream:
         raise CommandError(_WRONG_AGENT)
     return summary

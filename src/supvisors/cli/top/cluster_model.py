@@ -12,7 +12,7 @@ from itertools import zip_longest
 from typing import Final
 
 from supvisors.cli.show.health import least_healthy_host
-from supvisors.cli.top.agent_client import AgentClient
+from supvisors.cli.top.agent_client import AgentConnection
 from supvisors.cli.top.port_reader import LIVE, PortReader, now_s
 from supvisors.cli.top.text import natural_key
 from supvisors.cli.top.timeline import Timeline, gap_text, has_failed
@@ -103,7 +103,7 @@ class ClusterModel:
         intents: the operators' intents, by kind and name.
     """
 
-    def __init__(self, reader: PortReader, agent: AgentClient) -> None:
+    def __init__(self, reader: PortReader, agent: AgentConnection) -> None:
         self.reader = reader
         self.agent = agent
         self.timeline = Timeline()

@@ -9,15 +9,15 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Any, Final
+from typing import Final
 
-from supvisors.api.results import OutputBody
+from supvisors.api.results import WhyBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.commands.why import why_lines
 from supvisors.cli.remote.names import is_mentioned, plan_involves
 from supvisors.cli.show.console import BUSY, QUIET
-from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
+from supvisors.cli.top.agent_client import PAUSE_MIN_S, AgentConnection, pause_after
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import STALE_S, now_s
@@ -173,7 +173,7 @@ class DetailPanel(Panel):
 class _PollingPanel(Panel):
     """A panel that polls the agent in a background thread."""
 
-    def __init__(self, title: str, agent: AgentClient, name: str) -> None:
+    def __init__(self, title: str, agent: AgentConnection, name: str) -> None:
         super().__init__(title, ("process", name))
         self._agent = agent
         self._name = name
@@ -209,8 +209,8 @@ class _PollingPanel(Panel):
 class WhyPanel(_PollingPanel):
     """Explains the state of a process, like `supvisors why`."""
 
-    def __init__(self, agent: AgentClient, name: str) -> None:
-        self._explanation: Any = None
+    def __init__(self, agent: AgentConnection, name: str) -> None:
+        self._explanation: WhyBody | None = None
         super().__init__(f"State of {name} explained", agent, name)
 
     def content(self, width: int) -> Sequence[Line]:
@@ -240,7 +240,7 @@ class WhyPanel(_PollingPanel):
 
     def _fetch(self) -> float:
         began_s = now_s()
-        self._explanation = self._agent.call_rpc("why", self._name)
+        self._explanation = self._agent.client().why(self._name)
         return pause_after(began_s)
 
 
@@ -292,7 +292,7 @@ def note_span(text: str) -> Span:
 class TailPanel(_PollingPanel):
     """Follows the output of a process, and pauses while the user has scrolled back."""
 
-    def __init__(self, agent: AgentClient, name: str, channel: str = "stdout") -> None:
+    def __init__(self, agent: AgentConnection, name: str, channel: str = "stdout") -> None:
         self._channel = channel
         self._buffer = LogBuffer()
         self._offset = -TAIL_BYTES
@@ -324,9 +324,12 @@ class TailPanel(_PollingPanel):
         self._follows = self._top == self._top_max
 
     def _fetch(self) -> float:
-        place = (str(self._offset), OUTPUT_BYTES_MAX, self._file)
-        chunk: OutputBody = self._agent.call_rpc(
-            "read_output", self._name, "", self._channel, *place
+        chunk = self._agent.client().read_output(
+            self._name,
+            channel=self._channel,
+            offset=self._offset,
+            length=OUTPUT_BYTES_MAX,
+            file=self._file,
         )
         if chunk["gap"]:
             self._buffer.note(

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import math
 import threading
-from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Final, Literal, NamedTuple
 
 from supvisors.api.results import HostStatistics, ProcessStatistics
 from supvisors.cli.top.poller import Poller
 from supvisors.cli.top.port_reader import now_s
 from supvisors.client.errors import CommandError
+from supvisors.client.methods import CommandMethods
 
 #: How often a host is polled for a figure on the screen, and for one that only sorts a row.
 SHOWN_PERIOD_S: Final = 5.0
@@ -27,29 +29,28 @@ DEMAND_S: Final = 2.0
 THREADS: Final = 4
 PAUSE_S: Final = 0.2
 
-_HOST: Final = "get_host_statistics"
-_PROCESSES: Final = "get_process_statistics"
-#: A method and a host.
-_Query = tuple[str, str]
+#: The kind of figures, and a host.
+_Query = tuple[Literal["host", "processes"], str]
 
 
 class _Reading(NamedTuple):
     requested_s: float
-    value: Any
+    host: HostStatistics | None = None
+    processes: Mapping[str, ProcessStatistics] = {}
 
 
-_NEVER: Final = _Reading(-math.inf, None)
+_NEVER: Final = _Reading(-math.inf)
 
 
 class UsageReader:
     """Polls the statistics that were recently needed, in threads.
 
     Args:
-        call_rpc: calls a method of the agent; raises `CommandError`.
+        client: returns a client for the agent; raises `CommandError`.
     """
 
-    def __init__(self, call_rpc: Callable[[str, str], Any]) -> None:
-        self._call_rpc = call_rpc
+    def __init__(self, client: Callable[[], CommandMethods]) -> None:
+        self._client = client
         self._readings: dict[_Query, _Reading] = {}
         #: When each query was last needed, by whether its figure was on the screen.
         self._needed_s: dict[bool, dict[_Query, float]] = {True: {}, False: {}}
@@ -59,8 +60,7 @@ class UsageReader:
 
     def host(self, name: str, *, is_shown: bool) -> HostStatistics | None:
         """Return the last figures of a host, or None if they are unknown."""
-        found: HostStatistics | None = self._reading((_HOST, name), is_shown=is_shown).value
-        return found
+        return self._reading(("host", name), is_shown=is_shown).host
 
     def process(
         self, name: str, host: str, changed_s: float, *, is_shown: bool
@@ -71,9 +71,8 @@ class UsageReader:
             changed_s: when the process last changed, by `now_s`. Figures that were requested before
                 may belong to an earlier run.
         """
-        requested_s, by_name = self._reading((_PROCESSES, host), is_shown=is_shown)
-        found: ProcessStatistics | None = (by_name or {}).get(name)
-        return found if requested_s >= changed_s else None
+        reading = self._reading(("processes", host), is_shown=is_shown)
+        return reading.processes.get(name) if reading.requested_s >= changed_s else None
 
     def close(self) -> None:
         for poller in self._pollers:
@@ -102,13 +101,14 @@ class UsageReader:
             if (query := self._next_query()) is None:
                 return PAUSE_S
             self._pending.add(query)
-        requested_s = now_s()
-        try:
-            value = self._call_rpc(*query)
-        except CommandError:
-            value = None  # `supvisors stats` shows the reason
-        if value is not None and query[0] == _PROCESSES:
-            value = {each["namespec"]: each for each in value}
-        self._readings[query] = _Reading(requested_s, value)
+        kind, host = query
+        reading = _Reading(now_s())
+        with suppress(CommandError):  # `supvisors stats` shows the reason
+            if kind == "host":
+                reading = reading._replace(host=self._client().get_host_statistics(host))
+            else:
+                samples = self._client().get_process_statistics(host)
+                reading = reading._replace(processes={each["namespec"]: each for each in samples})
+        self._readings[query] = reading
         self._pending.discard(query)
         return PAUSE_S
