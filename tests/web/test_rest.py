@@ -100,9 +100,7 @@ def test_a_name_with_special_characters_round_trips(host: Host) -> None:
 def test_malformed_process_name_gets_status_404_with_the_name_unchanged(
     host: Host, name: str
 ) -> None:
-    host.alice.get(f"processes/{quote(name, '')}").assert_error(
-        404, f"is named '{name}'"
-    )
+    host.alice.get(f"processes/{quote(name, '')}").assert_error(404, f"is named '{name}'")
 
 
 def test_the_status_supports_gzip_and_etags(host: Host) -> None:

@@ -38,6 +38,10 @@ export type Action = Untitled & { title: string };
 const VERBS = ["start", "restart", "stop"] as const;
 type Verb = (typeof VERBS)[number];
 
+/** Starts, restarts or stops an application or a process. The agent resolves the name. */
+const control = <V extends Verb>(verb: V, params: ParamsOf<"stop_programs">) =>
+  ({ command: `${verb}_programs`, params, dryRun: [`plan_${verb}`, params] }) as const;
+
 const about = (target: string, actions: Untitled[]): Action[] =>
   actions.map((action) => ({ title: `${action.label} ${target}`, ...action }));
 
@@ -127,18 +131,18 @@ export function processActions(namespec: string, isRequired: boolean): Action[] 
     ? ` Because it is required, ${namespec.split(":")[0]} will report a major failure.`
     : "";
   const actions = about(namespec, [
-    { label: "Start", command: "start_process", params, off: cannotStart },
+    { label: "Start", command: "start_programs", params: { name: namespec }, off: cannotStart },
     {
       label: "Restart",
-      command: "restart_process",
-      params,
+      command: "restart_programs",
+      params: { name: namespec },
       off: disabled || (!where && NOT_RUNNING),
       consequence: `${stops} It then starts on a host that its rule allows.`,
     },
     {
       label: "Stop",
-      command: "stop_process",
-      params,
+      command: "stop_programs",
+      params: { name: namespec },
       off: !canStop(namespec) && NOT_RUNNING,
       consequence: `${stops} ${STAYS_STOPPED}${failure}`,
     },
@@ -175,19 +179,14 @@ export function processActions(namespec: string, isRequired: boolean): Action[] 
 /** The actions of a table row. Each has a preview, as no detail panel explains the process. */
 export function processRowActions(namespec: string): Action[] {
   return processActions(namespec, false).map((action) => {
-    const verb = VERBS.find((each) => action.command === `${each}_process`);
+    const verb = VERBS.find((each) => action.command === `${each}_programs`);
     return verb ? { ...action, dryRun: [`plan_${verb}`, { name: namespec }] } : action;
   });
 }
 
 /** The actions on the copy of a process on one host. */
 export function copyActions(namespec: string, address: string): Action[] {
-  const params = { namespec, address };
-  const onHost = (verb: Verb): Call & Pick<Action, "dryRun"> => ({
-    command: `${verb}_on_host`,
-    params,
-    dryRun: ["plan_on_host", { ...params, action: verb }],
-  });
+  const params = { name: namespec, address };
   const places = placesOf(namespec);
   const isHere = places.includes(address);
   const absent = !isHere && `the process is not running on ${address}`;
@@ -200,7 +199,7 @@ export function copyActions(namespec: string, address: string): Action[] {
   const actions = about(`${namespec} on ${address}`, [
     {
       label: "Start",
-      ...onHost("start"),
+      ...control("start", params),
       off:
         cannotStart ||
         (isHere && `${ALREADY_RUNNING} on ${address}`) ||
@@ -208,13 +207,13 @@ export function copyActions(namespec: string, address: string): Action[] {
     },
     {
       label: "Restart",
-      ...onHost("restart"),
+      ...control("restart", params),
       off: cannotStart || absent,
       consequence: "This copy stops, and then starts on the same host. Other copies keep running.",
     },
     {
       label: "Stop",
-      ...onHost("stop"),
+      ...control("stop", params),
       off: (expected < 2 || isHeld) && absent,
       consequence: "This copy stops. Other copies keep running.",
     },
@@ -225,16 +224,8 @@ export function copyActions(namespec: string, address: string): Action[] {
   ]);
 }
 
-/** An application without a rule has no start sequence, so it is addressed as `group:*`. */
-export function applicationActions(name: string, isManaged: boolean): Action[] {
-  const namespec = `${name}:*`;
-  const rolling = { namespec, at_a_time: 1 };
-  const action = <V extends Verb>(verb: V) => ({
-    ...(isManaged
-      ? { command: `${verb}_application` as const, params: { name } }
-      : { command: `${verb}_process` as const, params: { namespec } }),
-    dryRun: [`plan_${verb}`, { name: isManaged ? name : namespec }] as const,
-  });
+export function applicationActions(name: string): Action[] {
+  const rolling = { namespec: `${name}:*`, at_a_time: 1 };
   void revision.value;
   const names = members.value.get(name) ?? [];
   const idle = !names.some((each) => placesOf(each).length) && "the application is not running";
@@ -246,7 +237,7 @@ export function applicationActions(name: string, isManaged: boolean): Action[] {
   const actions = about(name, [
     {
       label: "Start",
-      ...action("start"),
+      ...control("start", { name }),
       option: onThisHost(),
       off: isComplete && "the application is already running",
       consequence: "Processes that are already running are not affected.",
@@ -262,13 +253,13 @@ export function applicationActions(name: string, isManaged: boolean): Action[] {
     },
     {
       label: "Restart",
-      ...action("restart"),
+      ...control("restart", { name }),
       off: idle,
       consequence: "All processes stop before the first one starts again.",
     },
     {
       label: "Stop",
-      ...action("stop"),
+      ...control("stop", { name }),
       off: !names.some(canStop) && idle,
       consequence: STAYS_STOPPED,
     },

@@ -3,7 +3,7 @@ import { effect, type Signal, signal } from "@preact/signals";
 import { X } from "lucide-preact";
 import { type ApiError, CONNECTION_LOST } from "../api/session";
 import { perform } from "../api/socket";
-import type { Outcome, Plan } from "../api/types";
+import type { Plan, Results } from "../api/types";
 import { progressText } from "../components/plans";
 import { State } from "../components/text";
 import { clusterState, clusterSummary, isJoined } from "../state/cluster";
@@ -58,8 +58,10 @@ function endOf({ command }: Action, streamBefore: string): string | false {
   );
 }
 
-function answered({ done, detail, request }: Outcome): Result {
-  const text = `${detail ? `${detail} · ` : ""}request ${request}`;
+function answered({ done, detail, request, result }: Results[Action["command"]]): Result {
+  const messages =
+    result && "changed" in result && "message" in result ? [result.message, ...result.notes] : [];
+  const text = [detail, ...messages, `request ${request}`].filter(Boolean).join(" · ");
   return done === false ? ["bad", "failed", text] : ["good", done ? "done" : "accepted", text];
 }
 

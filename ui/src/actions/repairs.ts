@@ -1,6 +1,6 @@
 // Turns the commands that the server suggests for a problem into actions with a confirmation.
 import type { ClusterProblem, Command } from "../api/types";
-import { type Action, applicationActions, hostActions, processActions } from "./catalogue";
+import { type Action, hostActions, processActions } from "./catalogue";
 
 type Confirmation = Partial<Pick<Action, "consequence" | "dryRun" | "phrase">>;
 
@@ -16,6 +16,16 @@ function confirmationOf(command: Command, params: Record<string, unknown>): Conf
       return {
         consequence: "The process starts on a host that its rule allows.",
         dryRun: ["plan_start", { name: namespec }],
+      };
+    case "start_application":
+      return {
+        consequence: "Processes that are already running are not affected.",
+        dryRun: ["plan_start", { name }],
+      };
+    case "restart_application":
+      return {
+        consequence: "All processes stop before the first one starts again.",
+        dryRun: ["plan_restart", { name }],
       };
     case "start_on_host":
       return onHost("start", `The process starts on ${address}.`);
@@ -33,11 +43,9 @@ function confirmationOf(command: Command, params: Record<string, unknown>): Conf
         phrase: name,
       };
   }
-  const known = [
-    ...hostActions(name),
-    ...applicationActions(name, true),
-    ...processActions(namespec, false),
-  ].find((action) => action.command === command);
+  const known = [...hostActions(name), ...processActions(namespec, false)].find(
+    (action) => action.command === command,
+  );
   return {
     consequence: known?.consequence ?? `This sends the command ${command}.`,
     dryRun: known?.dryRun,

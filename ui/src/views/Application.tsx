@@ -168,9 +168,8 @@ function OneApplication({ name }: { name: string }) {
         </div>
         <ActionBar
           place={`application:${name}`}
-          actions={applicationActions(name, !!rule.value?.managed)}
-          off={body ? builtInReason(name) || rule.problem : "no host has this application"}
-          isLoading={!rule.value && !rule.problem}
+          actions={applicationActions(name)}
+          off={body ? builtInReason(name) : "no host has this application"}
         />
       </div>
       <Availability name={name} />

@@ -10,7 +10,7 @@ import { HealthBadge } from "../components/HealthBadge";
 import { progressText } from "../components/plans";
 import { Name, State } from "../components/text";
 import { applications, clusterSummary } from "../state/cluster";
-import { copiesIn, managed, members } from "../state/copies";
+import { copiesIn, members } from "../state/copies";
 import { query } from "../state/route";
 import { applicationHealth, failureText, filteredNames, processCounts } from "../state/summary";
 import { hostsOf, processMeter } from "../state/usage";
@@ -78,7 +78,7 @@ const TABLE: TableSpec = {
     { id: "plan", title: "In progress", cell: planText, tooltip: planText },
   ],
   subjectOf: (name) => `application:${name}`,
-  actionsOf: (name) => applicationActions(name, managed.value.has(name)),
+  actionsOf: applicationActions,
   rowActions: ["Start", "Restart", "Stop"],
   bulkActions: ["Start", "Rolling restart", "Restart", "Stop"],
   meter: processMeter,
