@@ -5,12 +5,16 @@ from __future__ import annotations
 import inspect
 from contextlib import suppress
 from operator import methodcaller
+from types import UnionType
+from typing import Union, get_args, get_origin, get_type_hints
 from unittest.mock import Mock
 
 import pytest
 from supervisor.xmlrpc import Faults, RPCError, SystemNamespaceRPCInterface
 
 from supvisors.agent import handlers
+from supvisors.api.control_socket import ClusterSummary
+from supvisors.api.results import ControlBody, SummaryBody
 from supvisors.api.table import ROUTED, SPECS
 from supvisors.plugin.rpc.access import LOCAL, RpcAccess
 from supvisors.plugin.rpc.forwarding import PendingCalls
@@ -39,6 +43,21 @@ def test_all_interfaces_have_the_same_parameters(name: str) -> None:
         assert agent.annotation == " | ".join(kind.__name__ for kind in row.kinds)
     for command in (row for row in OF_SUPERVISORCTL.values() if row.method == name):
         assert SPECS[name].required_count <= len(command.params.split()) <= len(of_agent)
+
+
+@pytest.mark.parametrize("name", SPECS)
+def test_handler_returns_the_result_type_of_its_row(name: str) -> None:
+    declared = get_type_hints(handlers.COMMANDS[name])["return"]
+    wrappers = handlers.Immediate, handlers.Deferred, handlers.Computation, handlers.ForHttpServer
+    for each in get_args(declared) if get_origin(declared) in (Union, UnionType) else [declared]:
+        result = get_args(each)[0] if get_origin(each) in wrappers else each
+        if each is handlers.Verified:
+            result = ControlBody
+        assert result == (SPECS[name].result or bool)
+
+
+def test_summary_message_has_every_key_of_the_summary() -> None:
+    assert set(ClusterSummary.__struct_fields__) == {"agent", *get_type_hints(SummaryBody)}
 
 
 def test_read_only_xmlrpc_forwards_only_commands_of_the_role_watch() -> None:

@@ -49,7 +49,7 @@ def fields_of(core: Core) -> dict[str, Any]:
     found = health_fields(core.view())
     assert health_fields(core.brief_view()) == found
     counts_of(core)
-    return found
+    return dict(found)
 
 
 def counts_of(core: Core) -> object:

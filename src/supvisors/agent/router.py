@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
+from supvisors.api.results import ClusterBody
 from supvisors.bus import ResponseCallback
 from supvisors.core import ClusterView
 from supvisors.core.protocol.outputs import EventOutput
@@ -54,9 +55,9 @@ class Router:
         """Return the local core's view unchanged, because in a mesh it covers the whole cluster."""
         return view
 
-    def cluster_info(self) -> dict[str, object]:
-        """Return this agent's topology, role and NATS server for `status`; empty in a mesh."""
-        return {}
+    def cluster_info(self) -> ClusterBody | None:
+        """Return this agent's topology, role and NATS server for `status`; None in a mesh."""
+        return None
 
     def nats_metrics(self) -> NatsMetrics | None:
         """Return the metrics of NATS mode, or None in the other topologies."""

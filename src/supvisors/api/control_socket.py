@@ -57,20 +57,10 @@ class ControlResponse(msgspec.Struct, frozen=True, tag="answer"):
 
 
 class ClusterSummary(msgspec.Struct, frozen=True):
-    """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
+    """A `SummaryBody` in transit. The defaults apply until an agent has reported the values.
 
     Attributes:
-        address: the host whose agent reported this state.
-        agent: the HTTP server is connected to that agent. If false, these are the last known
-            values.
-        stream: the stream ID of that agent's publisher, which changes when the agent restarts.
-        rules: the digest of the active rules on that host, or '' if there are none.
-        cluster_health: the value of a `HealthLevel`; '' if an agent has not reported one.
-        application_health: the value of a `HealthLevel` for each application, by name.
-        problems: the warnings grouped by cause, each a `ClusterProblemBody`, the worst first.
-        managed: the applications that the rules file defines.
-        copies: a `CopyCountsBody` by namespec, for the processes with unusual numbers.
-        application_copies: a `CopyCountsBody` for each application, by name.
+        agent: the HTTP server is connected to the agent. If false, these are the last known values.
     """
 
     address: str = ""

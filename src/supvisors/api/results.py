@@ -203,7 +203,32 @@ class ClusterProblemBody(TypedDict):
     actions: list[ActionBody]
 
 
-class StatusBody(TypedDict):
+class AssessmentBody(TypedDict):
+    """The health statuses, and the problems that explain them."""
+
+    cluster_health: HealthLevelName
+    application_health: dict[str, HealthLevelName]
+    problems: list[ClusterProblemBody]
+    warning_details: list[WarningBody]
+
+
+class OverviewBody(AssessmentBody):
+    """The keys that the status and the summary share."""
+
+    master: str
+    plans: list[PlanBody]
+    intents: list[IntentBody]
+    absent: list[str]
+    warnings: list[str]
+
+
+class TopologyBody(TypedDict, total=False):
+    """The part of the status that a mesh does not have."""
+
+    cluster: ClusterBody
+
+
+class StatusBody(OverviewBody, TopologyBody):
     """A consistent snapshot of the whole cluster.
 
     `absent` lists the hosts that are switched off, `rules` has the digest of each RUNNING host's
@@ -211,28 +236,18 @@ class StatusBody(TypedDict):
     """
 
     supvisors: StateBody
-    master: str
     addresses: list[AddressBody]
     applications: list[ApplicationBody]
     processes: list[ProcessBody]
     health: list[HealthBody]
-    plans: list[PlanBody]
-    intents: list[IntentBody]
-    absent: list[str]
     rules: dict[str, str]
     notes: list[str]
-    warnings: list[str]
-    cluster_health: HealthLevelName
-    application_health: dict[str, HealthLevelName]
-    problems: list[ClusterProblemBody]
     application_copies: dict[str, CopyCountsBody]
-    warning_details: list[WarningBody]
     copies: dict[str, CopiesBody]
     now_ms: int
-    cluster: NotRequired[ClusterBody]
 
 
-class SummaryBody(TypedDict):
+class SummaryBody(OverviewBody):
     """The master, quorum, ongoing work, conflicts and warnings, which events do not cover.
 
     `stream` identifies the event publisher. `managed` lists the applications that the rules file
@@ -242,21 +257,12 @@ class SummaryBody(TypedDict):
     address: str
     stream: str
     rules: str
-    master: str
     quorum: bool
-    plans: list[PlanBody]
-    intents: list[IntentBody]
     managed: list[str]
     application_copies: dict[str, CopyCountsBody]
     copies: dict[str, CopyCountsBody]
     conflicts: list[str]
     fenced: list[str]
-    absent: list[str]
-    warnings: list[str]
-    cluster_health: HealthLevelName
-    application_health: dict[str, HealthLevelName]
-    problems: list[ClusterProblemBody]
-    warning_details: list[WarningBody]
 
 
 class AvailabilityPeriod(TypedDict):

@@ -11,6 +11,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay import member
 from supvisors.agent.relay.member import MemberCommands
 from supvisors.agent.relay.service import CACHED_RESPONSES_MAX, CommandCache
+from supvisors.api.results import ClusterBody
 from supvisors.api.roles import Role
 from supvisors.bus import ResponseCallback
 from tests.agent.relay.test_relay import RelayCluster, run_scenario
@@ -34,7 +35,13 @@ class Console:
             run=lambda call: pytest.fail(f"{call} is for a director"),
             runs_here=lambda _name: False,
             is_application=lambda _name: False,
-            local_status=lambda: ((), (), {}),
+            local_status=lambda: (
+                (),
+                (),
+                ClusterBody(
+                    topology="star", host="m", role="member", server="", through="", directors=[]
+                ),
+            ),
             stream=str,
             is_removed=lambda: False,
         )

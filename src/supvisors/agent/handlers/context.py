@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, Protocol, TypeVar, overload
 
-from supvisors.api.results import ControlBody
+from supvisors.api.results import ClusterBody, ControlBody
 from supvisors.core import ClusterView
 from supvisors.core.explain.dry_run import SnapshotSource
 from supvisors.core.operators.backups import RestorePlan
@@ -127,7 +127,7 @@ class CommandContext:
         rules: the active rules.
         history: returns the history entries since a POSIX time in ms.
         stream: the identity of this agent's event stream.
-        cluster: this agent's topology, role and NATS server; empty in a mesh.
+        cluster: this agent's topology, role and NATS server; None in a mesh.
         preview_removal: returns, for each given host, whether it can be removed safely.
         console: the member that has relayed the call, or '' for a local caller.
         availability: see `Availability.of`.
@@ -143,7 +143,7 @@ class CommandContext:
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
     stream: str = ""
-    cluster: Mapping[str, object] | None = None
+    cluster: ClusterBody | None = None
     join_handler: JoinHandler | None = None
     rules_checker: RulesChecker | None = None
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None

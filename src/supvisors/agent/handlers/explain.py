@@ -12,15 +12,16 @@ from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.clocks import clock_offsets_ms, local_date_ms
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.rules_info import of_application, of_process
+from supvisors.api import results
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import ProcessExplanation, SlotStatus
+from supvisors.core.view import SlotStatus
 from supvisors.domain.model import ExitFacts, HealthState, Transition
 
 _NO_EXIT = ExitFacts()
 
 
-def why(context: CommandContext, named: str) -> object:
+def why(context: CommandContext, named: str) -> results.WhyBody:
     """Return the state, rules and recent transitions of one process, with their reasons."""
     name = lookup.name_of(lookup.one_process(context, named))
     found = context.why(name)
@@ -36,7 +37,9 @@ def why(context: CommandContext, named: str) -> object:
         "managed": found.managed,
         "rule": of_process(found.rule, context.strategies),
         "application_rule": of_application(found.application_rule, context.strategies),
-        **_intent_fields(found),
+        "wanted": found.wanted.wanted if found.wanted else "auto",
+        "wanted_by": found.wanted.by if found.wanted else "",
+        "wanted_why": found.wanted.why if found.wanted else "",
         "arguments": found.arguments,
         "decided": found.decided,
         "slots": [_slot(each) for each in found.slots],
@@ -46,7 +49,7 @@ def why(context: CommandContext, named: str) -> object:
     }
 
 
-def why_application(context: CommandContext, name: str) -> object:
+def why_application(context: CommandContext, name: str) -> list[results.ProcessReasonBody]:
     """Return the dependencies of each process of an application, and the reason for its state."""
     found = context.why_application(name)
     if not found:
@@ -56,7 +59,9 @@ def why_application(context: CommandContext, name: str) -> object:
     return [_member(context, namespec, status) for namespec, status in found.items()]
 
 
-def _member(context: CommandContext, namespec: str, status: SlotStatus | None) -> dict[str, object]:
+def _member(
+    context: CommandContext, namespec: str, status: SlotStatus | None
+) -> results.ProcessReasonBody:
     application, _, process = namespec.partition(":")
     rule = context.rules.process(application, process)
     return {
@@ -72,22 +77,7 @@ def _member(context: CommandContext, namespec: str, status: SlotStatus | None) -
     }
 
 
-def _intent_fields(found: ProcessExplanation) -> dict[str, object]:
-    """Return the state that was requested for a process, who requested it, and why.
-
-    If there is no such request, the state is 'auto' and the other fields are empty.
-    """
-    intent = found.wanted
-    if intent is None:
-        return {"wanted": "auto", "wanted_by": "", "wanted_why": ""}
-    return {
-        "wanted": intent.wanted,
-        "wanted_by": intent.by,
-        "wanted_why": intent.why,
-    }
-
-
-def _slot(slot: SlotStatus) -> dict[str, str]:
+def _slot(slot: SlotStatus) -> results.SlotBody:
     return {
         "replica": slot.replica,
         "state": slot.state.value,
@@ -97,7 +87,7 @@ def _slot(slot: SlotStatus) -> dict[str, str]:
     }
 
 
-def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> dict[str, object]:
+def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> results.TransitionBody:
     return {
         "date_ms": local_date_ms(change.at_ns, offsets_ms.get(change.address, 0)),
         "address": change.address,
@@ -107,7 +97,7 @@ def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> dict[str, 
     }
 
 
-def get_process_facts(context: CommandContext, named: str) -> object:
+def get_process_facts(context: CommandContext, named: str) -> list[results.FactsBody]:
     """Return the state, PID, last exit and restart count of the matching processes on each host."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
     offsets_ms = clock_offsets_ms(context)
@@ -115,13 +105,15 @@ def get_process_facts(context: CommandContext, named: str) -> object:
         i.name: i.wanted for i in context.view.intents if i.kind == "process" and not i.address
     }
     return [
-        {**_facts(each, offsets_ms), "wanted": desired_states.get(each.info.namespec, "auto")}
+        _facts(each, offsets_ms, desired_states.get(each.info.namespec, "auto"))
         for each in context.view.infos
         if each.info.namespec in names
     ]
 
 
-def _facts(where: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> dict[str, object]:
+def _facts(
+    where: ProcessOnAddress, offsets_ms: Mapping[str, int], wanted: str
+) -> results.FactsBody:
     """Return a process's state, PID and last exit on one host. Inapplicable values are None."""
     info = where.info
     lost = where.lost
@@ -145,4 +137,5 @@ def _facts(where: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> dict[str, 
         "decided": where.decided,
         "health": (where.health.state if where.health else HealthState.NONE).name,
         "health_reason": where.health.reason if where.health else "",
+        "wanted": wanted,
     }

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
-from supvisors.api.results import WarningBody
+from supvisors.api.results import AssessmentBody, ClusterProblemBody, WarningBody
 from supvisors.core import ClusterView
 from supvisors.core.explain.health import (
     PROBLEMS_MAX,
@@ -19,7 +19,7 @@ from supvisors.domain.model import HealthLevel
 from supvisors.domain.notice import Notice, by_id
 
 
-def health_fields(view: ClusterView) -> dict[str, Any]:
+def health_fields(view: ClusterView) -> AssessmentBody:
     """Return the health statuses, `problems` and `warning_details` for a status or a summary."""
     health = assess_health(view)
     return {
@@ -58,7 +58,7 @@ def _details(notices: Iterable[Notice]) -> list[WarningBody]:
     ]
 
 
-def _problem_body(problem: Problem) -> dict[str, object]:
+def _problem_body(problem: Problem) -> ClusterProblemBody:
     return {
         "id": problem.key,
         "cause": problem.cause.value,
@@ -67,7 +67,15 @@ def _problem_body(problem: Problem) -> dict[str, object]:
         "title": problem.title,
         "reason": problem.reason,
         "hint": problem.hint,
-        "processes": [each._asdict() for each in problem.processes],
+        "processes": [
+            {
+                "namespec": p.namespec,
+                "has_moved": p.has_moved,
+                "address": p.address,
+                "reason": p.reason,
+            }
+            for p in problem.processes
+        ],
         "more": problem.more,
         "actions": [
             {"label": each.label, "command": each.command, "params": dict(each.params)}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -16,6 +16,7 @@ from supvisors.agent.handlers.clocks import NS_PER_MS
 from supvisors.agent.handlers.context import CommandContext
 from supvisors.agent.handlers.copies import application_copies, copies, copy_counts
 from supvisors.agent.handlers.health import health_fields
+from supvisors.api import results
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
@@ -24,6 +25,7 @@ from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Intent, IntentState, PlanStatus
 from supvisors.domain.model import (
     AddressStatus,
+    Body,
     ConciliationStrategy,
     ExitFacts,
     HealthState,
@@ -34,6 +36,7 @@ from supvisors.wire import body_as_dict
 
 #: Intents that are not shown to operators, because they do not restrict a process or a host.
 _HIDDEN_INTENTS: Final[frozenset[IntentState]] = frozenset({"auto", "started"})
+_Shape = TypeVar("_Shape", bound=results.StateBody)
 
 
 def get_api_version(_context: CommandContext) -> str:
@@ -41,9 +44,9 @@ def get_api_version(_context: CommandContext) -> str:
     return API_VERSION
 
 
-def get_supvisors_state(context: CommandContext) -> object:
+def get_supvisors_state(context: CommandContext) -> results.StateBody:
     """Return the state of the cluster, as in the event topic `supvisors`."""
-    return body_as_dict(context.view.supvisors)
+    return _body(results.StateBody, context.view.supvisors)
 
 
 def get_master_address(context: CommandContext) -> str:
@@ -51,7 +54,7 @@ def get_master_address(context: CommandContext) -> str:
     return context.view.master or ""
 
 
-def get_strategies(context: CommandContext) -> object:
+def get_strategies(context: CommandContext) -> results.StrategiesBody:
     """Return the configured strategies by option name, and the lists of all strategies."""
     # Clients expect the name of a strategy, and without one a conflict waits for an operator.
     conciliation = context.strategies.conciliation or ConciliationStrategy.USER
@@ -65,49 +68,49 @@ def get_strategies(context: CommandContext) -> object:
     }
 
 
-def get_address_info(context: CommandContext, name: str) -> object:
+def get_address_info(context: CommandContext, name: str) -> results.AddressBody:
     """Return the status of one host, as in the event topic `address`."""
     for status in context.view.addresses:
         if status.address_name == name:
-            return body_as_dict(status)
+            return _body(results.AddressBody, status)
     raise lookup.unknown("host", name, (each.address_name for each in context.view.addresses))
 
 
-def get_all_addresses_info(context: CommandContext) -> object:
+def get_all_addresses_info(context: CommandContext) -> list[results.AddressBody]:
     """Return the statuses of all hosts, in the order of the address list."""
-    return [body_as_dict(status) for status in context.view.addresses]
+    return [_body(results.AddressBody, status) for status in context.view.addresses]
 
 
-def get_application_info(context: CommandContext, name: str) -> object:
+def get_application_info(context: CommandContext, name: str) -> results.ApplicationBody:
     """Return the status of one application, as in the event topic `application`."""
-    return body_as_dict(lookup.application(context.view, name))
+    return _body(results.ApplicationBody, lookup.application(context.view, name))
 
 
-def get_all_applications_info(context: CommandContext) -> object:
+def get_all_applications_info(context: CommandContext) -> list[results.ApplicationBody]:
     """Return the statuses of all applications, sorted by name."""
-    return [body_as_dict(status) for status in context.view.applications]
+    return [_body(results.ApplicationBody, status) for status in context.view.applications]
 
 
-def get_process_info(context: CommandContext, named: str) -> object:
+def get_process_info(context: CommandContext, named: str) -> list[results.ProcessBody]:
     """Return the statuses of the matching processes, as in the event topic `process`."""
-    return [body_as_dict(status) for status in lookup.processes(context.view, named)]
+    return [_body(results.ProcessBody, status) for status in lookup.processes(context.view, named)]
 
 
-def get_all_process_info(context: CommandContext) -> object:
+def get_all_process_info(context: CommandContext) -> list[results.ProcessBody]:
     """Return the statuses of all processes, sorted by name."""
-    return [body_as_dict(status) for status in context.view.processes]
+    return [_body(results.ProcessBody, status) for status in context.view.processes]
 
 
-def get_conflicts(context: CommandContext) -> object:
+def get_conflicts(context: CommandContext) -> list[results.ProcessBody]:
     """Return the statuses of the processes that run on more hosts than their rules allow."""
     return [
-        body_as_dict(status)
+        _body(results.ProcessBody, status)
         for status in context.view.processes
         if lookup.name_of(status) in context.view.conflicts
     ]
 
 
-def get_plans(context: CommandContext) -> object:
+def get_plans(context: CommandContext) -> list[results.PlanBody]:
     """Return the plans in progress, sorted by ID.
 
     A plan is a set of starts and stops with the same cause, such as one command or failover.
@@ -115,12 +118,12 @@ def get_plans(context: CommandContext) -> object:
     return [_plan(plan) for plan in context.view.plans]
 
 
-def get_warnings(context: CommandContext) -> object:
+def get_warnings(context: CommandContext) -> list[str]:
     """Return the current warnings as messages."""
     return list(context.view.warnings)
 
 
-def get_history(context: CommandContext, seconds: int) -> object:
+def get_history(context: CommandContext, seconds: int) -> list[results.HistoryEntryBody]:
     """Return the history entries of the last `seconds`, oldest first.
 
     Each entry has `date_ms` in POSIX ms, and the strings `kind`, `who`, `what` and `why`. `failure`
@@ -133,81 +136,85 @@ def get_history(context: CommandContext, seconds: int) -> object:
     ]
 
 
-def get_status(context: CommandContext) -> object:
+def get_status(context: CommandContext) -> results.StatusBody:
     """Return a consistent snapshot of the whole cluster, including its warnings."""
     counts = copies(context)
     return {
+        **_overview(context.view),
         "supvisors": get_supvisors_state(context),
-        "master": get_master_address(context),
         "addresses": [_with_last_heartbeat(context.view, each) for each in context.view.addresses],
         "applications": get_all_applications_info(context),
         "processes": get_all_process_info(context),
-        "health": [body_as_dict(status) for status in context.view.health],
-        "plans": get_plans(context),
-        "intents": [
-            intent_info(each) for each in context.view.intents if each.wanted not in _HIDDEN_INTENTS
-        ],
-        "absent": [each.address for each in context.view.absences if each.absent],
+        "health": [_body(results.HealthBody, status) for status in context.view.health],
         "rules": dict(context.view.rules),
         "notes": list(context.view.notes),
-        "warnings": list(context.view.warnings),
-        **health_fields(context.view),
         "copies": counts,
         "application_copies": application_copies(context.view, context.rules, counts),
         "now_ms": time.time_ns() // NS_PER_MS,
-        **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
+        **_topology(context),
     }
 
 
-def _with_last_heartbeat(view: ClusterView, status: AddressStatus) -> object:
+def _overview(view: ClusterView) -> results.OverviewBody:
+    return {
+        "master": view.master or "",
+        "plans": list(map(_plan, view.plans)),
+        "intents": [
+            intent_info(each) for each in view.intents if each.wanted not in _HIDDEN_INTENTS
+        ],
+        "absent": [each.address for each in view.absences if each.absent],
+        "warnings": list(view.warnings),
+        **health_fields(view),
+    }
+
+
+def _body(shape: type[_Shape], status: Body) -> _Shape:
+    """Return a status as the event interface publishes it."""
+    return msgspec.convert(body_as_dict(status), shape)
+
+
+def _with_last_heartbeat(view: ClusterView, status: AddressStatus) -> results.AddressBody:
     """Return a host's status with the times of its last heartbeat, published or not."""
     remote_ms, local_ms = view.heartbeats_ms.get(status.address_name, (0, 0))
     if local_ms > status.local_time_ms:
         status = replace(status, remote_time_ms=remote_ms, local_time_ms=local_ms)
-    return body_as_dict(status)
+    return _body(results.AddressBody, status)
 
 
-def _lease(view: ClusterView) -> dict[str, object]:
-    lease = view.lease
-    if lease is None:
+def _topology(context: CommandContext) -> results.TopologyBody:
+    if context.cluster is None:
         return {}
-    age_ms = round(lease.age_s * 1000)
-    return {"lease": {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}}
+    cluster = context.cluster.copy()
+    if (lease := context.view.lease) is not None:
+        age_ms = round(lease.age_s * 1000)
+        cluster["lease"] = {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}
+    return {"cluster": cluster}
 
 
 def cluster_summary(view: ClusterView, rules: RuleBook, stream: str) -> ClusterSummary:
-    """Return the master, quorum, ongoing starts and stops, conflicts and warnings of a view.
-
-    The event interface does not publish these parts of the cluster state.
-    """
-    counts = copy_counts(view, rules)
-    return ClusterSummary(
-        address=view.local,
-        agent=True,
-        master=view.master or "",
-        quorum=view.has_quorum,
-        plans=tuple(map(_plan, view.plans)),
-        intents=tuple(
-            intent_info(each) for each in view.intents if each.wanted not in _HIDDEN_INTENTS
-        ),
-        conflicts=view.conflicts,
-        fenced=tuple(each.address for each in view.fences if each.fenced),
-        absent=tuple(each.address for each in view.absences if each.absent),
-        warnings=view.warnings,
-        stream=stream,
-        rules=dict(view.rules).get(view.local, ""),
-        managed=tuple(filter(rules.is_managed, (e.application_name for e in view.applications))),
-        copies=counts,
-        application_copies=application_copies(view, rules, counts),
-        **health_fields(view),
-    )
+    """Return the summary as a message for the HTTP server or a member."""
+    return msgspec.convert({**_summary(view, rules, stream), "agent": True}, ClusterSummary)
 
 
-def get_summary(context: CommandContext) -> object:
+def get_summary(context: CommandContext) -> results.SummaryBody:
     """Return the master, ongoing work, conflicts and warnings, and this agent's event stream ID."""
-    found = msgspec.to_builtins(cluster_summary(context.view, context.rules, context.stream))
-    del found["agent"]
-    return found
+    return _summary(context.view, context.rules, context.stream)
+
+
+def _summary(view: ClusterView, rules: RuleBook, stream: str) -> results.SummaryBody:
+    counts = copy_counts(view, rules)
+    return {
+        **_overview(view),
+        "address": view.local,
+        "quorum": view.has_quorum,
+        "conflicts": list(view.conflicts),
+        "fenced": [each.address for each in view.fences if each.fenced],
+        "stream": stream,
+        "rules": dict(view.rules).get(view.local, ""),
+        "managed": list(filter(rules.is_managed, (e.application_name for e in view.applications))),
+        "copies": counts,
+        "application_copies": application_copies(view, rules, counts),
+    }
 
 
 def metrics(
@@ -237,7 +244,7 @@ def metrics(
     return AgentMetrics(processes, journal, nats, health)
 
 
-def _plan(plan: PlanStatus) -> dict[str, object]:
+def _plan(plan: PlanStatus) -> results.PlanBody:
     return {
         "plan_id": plan.plan_id,
         "verb": plan.action,
@@ -250,7 +257,7 @@ def _plan(plan: PlanStatus) -> dict[str, object]:
     }
 
 
-def intent_info(intent: Intent) -> dict[str, object]:
+def intent_info(intent: Intent) -> results.IntentBody:
     """Convert an intent (a stored request such as a stop or drain) to the format of the API."""
     return {
         "kind": intent.kind,

@@ -10,14 +10,14 @@ from dataclasses import replace
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, Strategies
-from supvisors.api.results import NO_LIMIT
+from supvisors.api import results
 from supvisors.domain.model import ApplicationRule, Check, ProcessRule, ProcessStatus
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import attributes_of
 from supvisors.rules.table import size_text
 
 
-def get_application_rules(context: CommandContext, name: str) -> object:
+def get_application_rules(context: CommandContext, name: str) -> results.NamedApplicationRule:
     """Return the rule of an application, and whether the application is managed."""
     lookup.application(context.view, name)
     return {
@@ -27,12 +27,12 @@ def get_application_rules(context: CommandContext, name: str) -> object:
     }
 
 
-def get_process_rules(context: CommandContext, named: str) -> object:
+def get_process_rules(context: CommandContext, named: str) -> list[results.NamedProcessRule]:
     """Return the rules of processes, each with whether its application is managed."""
     return [_process_rule(context, status) for status in lookup.processes(context.view, named)]
 
 
-def _process_rule(context: CommandContext, status: ProcessStatus) -> dict[str, object]:
+def _process_rule(context: CommandContext, status: ProcessStatus) -> results.NamedProcessRule:
     application = status.application_name
     name = status.process_name
     return {
@@ -43,7 +43,7 @@ def _process_rule(context: CommandContext, status: ProcessStatus) -> dict[str, o
     }
 
 
-def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, object]:
+def of_application(rule: ApplicationRule, strategies: Strategies) -> results.ApplicationRuleBody:
     """Return an application rule as a dict whose keys are the element names of the rules file."""
     return {
         "start_sequence": rule.start_sequence,
@@ -51,7 +51,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
         "starting_strategy": (rule.starting_strategy or strategies.starting).name,
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
-        "restart_limit": NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
+        "restart_limit": results.NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
         "self_fence": rule.self_fence,
         "distribution": rule.distribution.name,
         "addresses": list(rule.addresses),
@@ -60,7 +60,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
     }
 
 
-def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
+def of_process(rule: ProcessRule, strategies: Strategies) -> results.ProcessRuleBody:
     """Return a process rule as a dict whose keys are the element names of the rules file."""
     return {
         "addresses": list(rule.addresses),
@@ -72,7 +72,7 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
         "expected_loading": rule.expected_loading,
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
-        "restart_limit": NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
+        "restart_limit": results.NO_LIMIT if rule.restart_limit is None else rule.restart_limit,
         "extra_args": (rule.extra_args or strategies.extra_args).value,
         "self_fence": rule.self_fence,
         "readiness": _attributes(rule.readiness, "readiness"),

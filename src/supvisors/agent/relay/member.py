@@ -21,6 +21,7 @@ from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.messages import AwaitCommand, RunCommand, decode
 from supvisors.agent.relay.service import UNKNOWN_OUTCOME
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
+from supvisors.api.results import ClusterBody
 from supvisors.api.table import ROUTED, CommandSpec, Routing
 from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import REQUEST_BYTES_MAX
@@ -68,7 +69,7 @@ class MemberCommands:
         run: Callable[[Invocation], None],
         runs_here: Callable[[str], bool],
         is_application: Callable[[str], bool],
-        local_status: Callable[[], tuple[Sequence[Notice], Sequence[str], dict[str, object]]],
+        local_status: Callable[[], tuple[Sequence[Notice], Sequence[str], ClusterBody]],
         stream: Callable[[], str],
         is_removed: Callable[[], bool],
     ) -> None:
@@ -191,5 +192,5 @@ class MemberCommands:
         result.update(with_member_warnings(result, warnings))
         if method == "get_summary":
             return {**result, "address": self._address, "stream": self._stream()}
-        cluster = {**result["cluster"], **cluster, "through": director}
-        return {**result, "notes": list(notes), "cluster": cluster}
+        merged = {**result["cluster"], **cluster, "through": director}
+        return {**result, "notes": list(notes), "cluster": merged}

@@ -23,6 +23,7 @@ from supvisors.agent.relay.mirror import ClusterMirror
 from supvisors.agent.relay.service import RelayService
 from supvisors.agent.router import Router
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
+from supvisors.api.results import ClusterBody
 from supvisors.bus import ResponseCallback
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
@@ -147,7 +148,7 @@ class RelayRouter(Router):
         def runs_here(namespec: str) -> bool:
             return any(each.info.state in PRESENT_STATES for each in core.infos(namespec))
 
-        def local_status() -> tuple[Sequence[Notice], Sequence[str], dict[str, object]]:
+        def local_status() -> tuple[Sequence[Notice], Sequence[str], ClusterBody]:
             return (
                 [each.about(f"host:{self._address}") for each in self._peers.warnings(core.view())],
                 self._peers.engine.notes(),
@@ -211,7 +212,7 @@ class RelayRouter(Router):
         directors = self._core.directors() if self._member is not None else None
         return directors is not None and all(each.is_starting for each in directors)
 
-    def cluster_info(self) -> dict[str, object]:
+    def cluster_info(self) -> ClusterBody:
         """Return this agent's topology, role and NATS server for `status`."""
         role = "member" if self._member is not None else "director"
         topology = self._settings.topology.value
