@@ -20,10 +20,10 @@ def call(*words: str) -> object:
 def test_each_distinct_name_is_processed_and_reported(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    stub = Stub()
+    stub = Stub(stop_programs=lambda name, *_: {"message": f"{name} is stopped", "notes": []})
     with serving(stub, tmp_path) as conf:
         assert call("stop", "web", "shop:db", "web", "-c", conf) == 0
-    assert stub.requests == [("stop_application", "web", True), ("stop_process", "shop:db", True)]
+    assert stub.requests == [("stop_programs", name, "", True) for name in ("web", "shop:db")]
     assert capsys.readouterr().out == "web is stopped\nshop:db is stopped\n"
 
 
@@ -40,10 +40,7 @@ def test_a_failure_for_one_name_does_not_stop_the_others(
         assert call("disable", "x:x", "web:db", "-c", conf) == 1
     output = capsys.readouterr()
     assert output.out.startswith("web:db is disabled")
-    assert (
-        output.err
-        == "supvisors: no program or application is named 'x:x'; known: web:db, web:front\n"
-    )
+    assert output.err == "supvisors: no process\n"
 
 
 def test_tail_labels_the_output_when_there_are_several_names(

@@ -113,7 +113,7 @@ def test_all_applications_stop_and_start_in_sequence(star: Star) -> None:
 def test_an_application_starts_on_the_member_that_asked_for_it(star: Star) -> None:
     (order,) = json.loads(star.run("what-if start console --here --json"))["steps"]
     assert order["address"] == "desk"
-    assert json.loads(star.run("start console --here --json"))["command"] == "start_application"
+    assert json.loads(star.run("start console --here --json"))["command"] == "start_programs"
     assert copies(star.hosts, "console:screen") == ["desk"]
 
 

@@ -183,7 +183,7 @@ def test_per_host_actions_work_through_top(hosts: Cluster, beta: Host) -> None:
             top.press(pressed)
             top.wait(rf"^{action.capitalize()} {name} (on|to) {host}\?")
             top.press("y")
-            top.wait(f"✓ {name} was .* {host}")
+            top.wait(f"✓ {name} is .* {host}")
             top.press("Escape")
             top.wait("q quit", without="✓")
 

@@ -5,13 +5,12 @@ The error for an unknown name suggests a similar one, or else lists the valid na
 
 from __future__ import annotations
 
-from bisect import bisect
-from collections.abc import Iterable, Mapping, Sequence
-from difflib import get_close_matches
+from collections.abc import Iterable
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
+from supvisors.base.unknown_names import listed, unknown_name
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.rulebook import RuleBook
@@ -24,39 +23,12 @@ from supvisors.domain.model import (
     namespec,
 )
 
-#: The maximum number of names that an error message lists.
-KNOWN_MAX: Final = 8
-#: A name is compared only with this many of its neighbours on each side in alphabetical order,
-#: and only up to this length, so that a typing error cannot stall the agent of a large cluster.
-COMPARED_MAX: Final = 100
-
 _Strategy = TypeVar("_Strategy", bound=StrEnum)
 
 
-def unknown(
-    what: str, name: str, known: Iterable[str], short_names: Mapping[str, str] | None = None
-) -> CommandRejectedError:
-    """Return the error for an unknown name.
-
-    Args:
-        what: its kind, such as 'host'.
-        short_names: further names to compare, each with the full name to suggest for it.
-    """
-    names = sorted(known)
-    choices = {**(short_names or {}), **{each: each for each in names}}
-    ordered = sorted(choices)
-    index = bisect(ordered, name)
-    neighbours = ordered[max(0, index - COMPARED_MAX) : index + COMPARED_MAX]
-    if closest := get_close_matches(name[:COMPARED_MAX], neighbours, n=1):
-        hint = f". Did you mean '{choices[closest[0]]}'?"
-    else:
-        hint = f"; known: {listed(names) or 'none'}"
-    return CommandRejectedError("BAD_NAME", f"no {what} is named '{name}'{hint}")
-
-
-def listed(names: Sequence[str]) -> str:
-    """Return the first few names, for a message."""
-    return ", ".join(names[:KNOWN_MAX]) + (" …" if len(names) > KNOWN_MAX else "")
+def unknown(what: str, name: str, known: Iterable[str]) -> CommandRejectedError:
+    """Return the error for an unknown name; `what` is its kind, such as 'host'."""
+    return CommandRejectedError("BAD_NAME", unknown_name(what, name, known))
 
 
 def name_of(status: ProcessStatus) -> str:
@@ -102,7 +74,8 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     groups = {status.application_name for status in view.processes}
     # A process in a group is often typed without the group.
     short_names = {status.process_name: name_of(status) for status in reversed(view.processes)}
-    raise unknown("program or application", group, groups, short_names)
+    text = unknown_name("program or application", group, groups, short_names)
+    raise CommandRejectedError("BAD_NAME", text)
 
 
 def as_namespec(name: str) -> str:
@@ -133,7 +106,7 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
     view = context.view
     found = processes(view, named)
     if is_group(named) or len(found) > 1:
-        names = ", ".join(map(name_of, found[:KNOWN_MAX]))
+        names = listed(list(map(name_of, found)))
         raise CommandRejectedError(
             "BAD_NAME",
             f"'{named}' is a group, but this command needs a single process. "

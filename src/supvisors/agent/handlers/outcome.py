@@ -10,9 +10,9 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
-from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.api.results import ControlBody
+from supvisors.base.unknown_names import listed
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import AddressState, ProcessState
 
@@ -65,7 +65,7 @@ class Outcome:
             state = "already starting; 'supvisors status' shows the progress"
         else:
             hosts = _hosts(copies, UP_STATES)
-            state = f"already running on {lookup.listed(hosts)}" if hosts else "already running"
+            state = f"already running on {listed(hosts)}" if hosts else "already running"
         return _body(f"{self._name} is {state}", is_changed, self._idle_hosts(context))
 
     def of_restart(self, context: CommandContext, is_changed: bool) -> ControlBody:
@@ -93,9 +93,9 @@ class Outcome:
             return None if self._waits else self._requested("stop")
         text = f"{self._name} is already stopped{self._on_host}"
         if unknown := _hosts(copies, [ProcessState.UNKNOWN]):
-            text += f", but its state on {lookup.listed(unknown)} is unknown"
+            text += f", but its state on {listed(unknown)} is unknown"
         if others := _hosts(self._copies(context), UP_STATES):
-            text += f"; it keeps running on {lookup.listed(others)}"
+            text += f"; it keeps running on {listed(others)}"
         return _body(text, is_changed=False)
 
     def _not_started(
@@ -142,7 +142,7 @@ class Outcome:
         running = _hosts(copies, UP_STATES)
         idle = [host for host in _hosts(copies, _DOWN) if host not in running]
         note = (
-            f"{self._name} is not running on {lookup.listed(idle)}. The program is not listed in "
+            f"{self._name} is not running on {listed(idle)}. The program is not listed in "
             "the rules file, so 'supvisors start' starts it on one host only. Run 'supvisors "
             f"start {self._name} --address HOST' for each other host that should run it"
         )

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Final, Generic, TypeVar
 
 from supvisors.base.plain_text import printable
-from supvisors.cli.remote.names import unknown_name
+from supvisors.base.unknown_names import unknown_name
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -62,7 +62,7 @@ def call_all_hosts(
     """
     states = {a["address_name"]: a["statename"] for a in agent.get_all_addresses_info()}
     if unknown := [name for name in (*only, *without) if name not in states]:
-        raise unknown_name("host", unknown[0], list(states))
+        raise CommandError(unknown_name("host", unknown[0], list(states)))
     chosen = [name for name in states if name in (only or states) and name not in without]
     responses = HostResponses[_T]()
     if not only and any(states[name] != "RUNNING" for name in chosen):

@@ -41,7 +41,7 @@ _T = TypeVar("_T")
 
 def requested(what: str) -> str:
     """Return the message that an operation, such as `start of web`, was not awaited."""
-    return f"the {what} was requested; 'supvisors status' shows the progress"
+    return f"the {what} was requested; 'supvisors status --plans' shows the progress"
 
 
 def print_result(method: str, result: object, text: str, as_json: bool) -> None:

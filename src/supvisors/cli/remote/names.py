@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from difflib import get_close_matches
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -19,8 +18,6 @@ if TYPE_CHECKING:
     from supvisors.api.results import FactsBody, HealthBody, PlanBody, ProcessBody, StatusBody
     from supvisors.client.methods import CommandMethods
 
-#: The most names that an error message lists.
-KNOWN_MAX: Final = 8
 #: How long shell completion waits for the agent.
 COMPLETION_TIMEOUT_S: Final = 1.0
 #: Set by `rejoin_colons` to the part of the current argument up to its last colon.
@@ -79,42 +76,22 @@ def check_names(
     Raises:
         CommandError: a name is unknown. The message suggests the closest known name.
     """
+    from supvisors.base.unknown_names import unknown_name  # difflib would slow down `--help`
+
     known_hosts = [body["address_name"] for body in status["addresses"]]
     for name in hosts:
         if name not in known_hosts:
-            raise unknown_name("host", name, known_hosts)
+            raise CommandError(unknown_name("host", name, known_hosts))
     for name in either:
-        _check_program(status, name, known_hosts)
-
-
-def _check_program(status: StatusBody, name: str, others: list[str]) -> None:
-    kind = "program, application or host"
-    groups = [body["application_name"] for body in status["applications"]]
-    processes = list(map(namespec_of, status["processes"]))
-    if name in others or name in groups or any(matches_name(name, each) for each in processes):
-        return
-    if is_process(name):
-        is_group = as_namespec(name).endswith(":*")
-        raise unknown_name(kind, name, [f"{each}:*" for each in groups] if is_group else processes)
-    # A process in a group is often typed without the group.
-    short = {each.partition(":")[2]: each for each in reversed(processes)}
-    raise unknown_name(kind, name, [*others, *groups], short)
-
-
-def unknown_name(
-    kind: str, name: str, known: Sequence[str], short_names: Mapping[str, str] | None = None
-) -> CommandError:
-    """Return the error for an unknown name, with the closest name or a list of the known ones.
-
-    Args:
-        short_names: further names to compare, each with the full name to suggest for it.
-    """
-    choices = {**(short_names or {}), **{each: each for each in known}}
-    problem = f"no {kind} is named {name!r}"
-    if closest := get_close_matches(name, choices, n=1):
-        return CommandError(f"{problem}. Did you mean {choices[closest[0]]!r}?")
-    listed = ", ".join(known[:KNOWN_MAX]) + (", …" if len(known) > KNOWN_MAX else "")
-    return CommandError(f"{problem}; known: {listed or 'none'}")
+        known = [*known_hosts, *(body["application_name"] for body in status["applications"])]
+        processes = list(map(namespec_of, status["processes"]))
+        if name not in known and not any(matches_name(name, each) for each in processes):
+            # A process in a group is often typed without the group.
+            short = {each.partition(":")[2]: each for each in reversed(processes)}
+            name_or_group = as_namespec(name).removesuffix(":*")
+            known = processes if is_process(name_or_group) else known
+            kind = "program, application or host"
+            raise CommandError(unknown_name(kind, name_or_group, known, short))
 
 
 # --- completion ----------------------------------------------------------------------------
