@@ -26,6 +26,7 @@ from supvisors.domain.model import (
 )
 from supvisors.publisher import publisher
 from supvisors.storage.tokens import TokenStore, new_token
+from tests.cli.top.large_cluster import process as running
 from tests.live.harness import wait_for
 from tests.ui.browser import ARTEFACTS, Tab, profile
 from tests.ui.large import change, fill, problem, status_of, tick
@@ -126,9 +127,26 @@ def test_filter_and_repair_follow_the_problems_that_the_server_reports(
     agent.report(application_health=before.application_health, problems=before.problems)
 
 
+def test_only_problems_selects_by_the_subject_of_a_warning_not_its_text(
+    context: BrowserContext,
+) -> None:
+    with synthetic() as agent:
+        agent.summary = structs.replace(
+            agent.summary,
+            warnings=("shop:db is only the first word",),
+            warning_details=[{"id": "a", "code": "b", "subject": "process:shop:web"}],
+        )
+        agent.start_http_server()
+        tab = Tab(context, agent.caller, "processes?wrong=1")
+        agent.publish(running("shop:db"), running("shop:web"))
+        expect(tab.grid("Processes").get_by_role("link")).to_have_text(["shop:web"])
+
+
 def test_stop_plan_is_not_shown_as_a_start(context: BrowserContext) -> None:
     plan = {
         "plan_id": "alpha#1",
+        "cause": "stop_application",
+        "address": "",
         "verb": "stop",
         "application_name": "shop",
         "active": ["shop:web"],

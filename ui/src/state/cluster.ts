@@ -34,6 +34,7 @@ const EMPTY_SUMMARY: ClusterSummary = {
   fenced: [],
   absent: [],
   warnings: [],
+  warning_details: [],
   cluster_health: "Down",
   application_health: {},
   problems: [],

@@ -98,43 +98,16 @@ export function reasonOf({ body, facts }: ProcessStatus): string {
   );
 }
 
-const subjectOf = (sentence: string) =>
-  sentence.replace(/^the \w+ (of|on) /, "").split(/:? /, 1)[0] ?? "";
-
-/**
- * What is wrong with each host, application and process, for the "Only problems" filter.
- *
- * They are the warnings of `supvisors status`, plus failed states that no warning mentions yet.
- */
-const problems = computed(() => {
-  const { warnings, absent } = clusterSummary.value;
-  const warned = new Set(warnings.map(subjectOf));
-  const found = new Map<string, string>();
-  const add = (sentence: string) => {
-    let key = subjectOf(sentence);
-    while (found.has(key)) key += " ";
-    found.set(key, sentence);
-  };
-  for (const name of hostsDown.value) {
-    if (!warned.has(name) && !absent.includes(name))
-      add(`${name} is ${hosts.peek(name)?.statename}`);
-  }
-  warnings.forEach(add);
-  for (const name of processCounts.value.failed) {
-    const process = processes.peek(name);
-    if (!process || warned.has(name) || intents.value.has(`process ${name}`)) continue;
-    add([`${name} is ${stateOf(process.body).name}`, reasonOf(process)].filter(Boolean).join(": "));
-  }
-  for (const name of applications.names.value) {
-    const failure = failureText(applications.peek(name));
-    if (failure) add(`${name} has a ${failure}`);
-  }
-  return found;
-});
-
 /** The names that match the "Only problems" filter. */
 export const namesWithProblems = computed(() => {
-  const names = [...problems.value.keys()];
+  const { warning_details, absent } = clusterSummary.value;
+  const names = [
+    ...warning_details.map(({ subject }) => subject.slice(subject.indexOf(":") + 1)),
+    // The statuses show a failure before the summary has a warning about it.
+    ...hostsDown.value.filter((name) => !absent.includes(name)),
+    ...processCounts.value.failed.filter((name) => !intents.value.has(`process ${name}`)),
+    ...applications.names.value.filter((name) => failureText(applications.peek(name))),
+  ];
   // Some problems have no warning, such as a process on an unreachable host.
   for (const problem of clusterSummary.value.problems)
     for (const { namespec, has_moved } of problem.processes) if (!has_moved) names.push(namespec);

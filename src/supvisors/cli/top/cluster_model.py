@@ -99,7 +99,7 @@ class ClusterModel:
         notice: the latest message about lost events or an agent restart, until it is dismissed.
         summary_problem: why the cluster summary is stale or missing, or '' if it is current.
         down_hosts: the names of the hosts that are not RUNNING.
-        warnings: the warnings by their first word, which is the name of their subject.
+        warnings: the warnings, by the kind and name of their subject.
         intents: the operators' intents, by kind and name.
     """
 
@@ -117,7 +117,7 @@ class ClusterModel:
         self.summary = agent.summary
         self.summary_problem = ""
         self.down_hosts: set[str] = set()
-        self.warnings: dict[str, str] = {}
+        self.warnings: dict[tuple[str, str], list[str]] = {}
         self.intents: dict[tuple[str, str], str] = {}
         self.update()
 
@@ -139,7 +139,11 @@ class ClusterModel:
         self.summary = self.agent.summary
         hosts = self.cluster.addresses.values()
         self.down_hosts = {h.address_name for h in hosts if h.state is not AddressState.RUNNING}
-        self.warnings = {text.partition(" ")[0]: text for text in self.summary["warnings"]}
+        self.warnings = {}
+        details = self.summary["warning_details"]
+        for text, each in zip(self.summary["warnings"], details, strict=True):
+            kind, _, name = each["subject"].partition(":")
+            self.warnings.setdefault((kind, name), []).append(text)
         self.intents = {
             (i["kind"], i["name"]): i["wanted"] for i in self.summary["intents"] if not i["address"]
         }

@@ -151,9 +151,10 @@ class DetailPanel(Panel):
         for plan in model.summary["plans"]:
             if plan_involves(name, plan):
                 yield "Plan", (f"{plan_line(plan)} · {plan['why']}", BUSY)
-        for warning in model.summary["warnings"]:
-            if is_mentioned(name, [warning]):
-                yield "Warning", (warning, BUSY)
+        members = model.index.in_group.get(name, ()) if self._kind == "application" else ()
+        for subject, warnings in model.warnings.items():
+            if subject == (self._kind, name) or subject[1] in members:
+                yield from (("Warning", (text, BUSY)) for text in warnings)
 
     def _members(self, width: int) -> list[Line]:
         table = ProcessRows(self._model)

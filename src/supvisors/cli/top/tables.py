@@ -309,7 +309,8 @@ class ProcessRows(ViewTable[str]):
             for name, by_host in model.cluster.health.items()
             if any(each.state in FAILED_HEALTH for each in by_host.values())
         )
-        return {*model.index.failed, *failed_checks, *model.warnings, *model.summary["conflicts"]}
+        warned = (name for kind, name in model.warnings if kind == "process")
+        return {*model.index.failed, *failed_checks, *warned, *model.summary["conflicts"]}
 
     def search_text(self, row: str) -> str:
         text = self.model.index.search_text.get(row, row)
@@ -450,7 +451,7 @@ class ProblemRows(ViewTable[Subject]):
         hosts, processes, applications = map(
             self._problems_of_kind, ("host", "process", "application")
         )
-        shown_warnings = {self.model.warnings.get(name) for _, name in (*hosts, *processes)}
+        shown_warnings = {self._warning(row) for row in (*hosts, *processes)}
         texts = [
             ("text", text) for text in self.model.summary["warnings"] if text not in shown_warnings
         ]
@@ -465,7 +466,7 @@ class ProblemRows(ViewTable[Subject]):
             is_resolved = name not in self.model.summary["warnings"]
             return ((f"— resolved: {name}", QUIET) if is_resolved else (f"▲ {name}", BUSY),)
         cells = TABLE_OF[kind](self.model).cells(name)
-        why = self.model.warnings.get(name, "").removeprefix(f"{name} ")
+        why = self._warning(row).removeprefix(f"{name} ")
         if not why and (health := self.model.health_of(name)) is not None:
             why = health.reason
         if not why and (facts := self.model.cluster.facts.get(name)) is not None:
@@ -489,6 +490,9 @@ class ProblemRows(ViewTable[Subject]):
         if self.model.summary_problem:
             return "No failures reported; warnings are not available"
         return "No problems"
+
+    def _warning(self, row: Subject) -> str:
+        return self.model.warnings.get(row, [""])[0]
 
     def _problems_of_kind(self, kind: str) -> list[Subject]:
         table = TABLE_OF[kind](self.model)
