@@ -18,6 +18,7 @@ LOST: Any = {
     "date_ms": 1_769_860_800_123.0,  # XML-RPC has no such integer
     "kind": "address",
     "who": "beta",
+    "code": "host_state_changed",
     "what": "RUNNING → SILENT",
     "why": "no beat",
 }

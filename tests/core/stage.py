@@ -233,6 +233,11 @@ def published(outputs: Sequence[Output], name: str) -> list[str]:
     return [b.state.name for b in bodies if isinstance(b, AddressStatus) and b.address_name == name]
 
 
+def history_codes(outputs: Sequence[Output]) -> list[str]:
+    """Return the codes of the log entries that enter the history."""
+    return [output.code for output in outputs if isinstance(output, LogEntry) and output.code]
+
+
 def reasons(outputs: Sequence[Output]) -> list[str]:
     """Return the messages of the log entries."""
     return [output.reason for output in outputs if isinstance(output, LogEntry)]

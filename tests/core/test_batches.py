@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from supvisors.core.protocol.inputs import Wake
 from supvisors.core.protocol.messages import Vote
-from tests.core.stage import LOCAL, Stage, reasons, stage
+from tests.core.stage import LOCAL, Stage, history_codes, stage
 from tests.core.taps import tap
 
 
@@ -26,17 +26,17 @@ def elected() -> Stage:
 def test_batched_inputs_schedule_an_immediate_wake_up() -> None:
     it = elected()
     assert it.core.deadline() == it.now
-    assert "master changed" in reasons(it.handle_input(Wake()))
+    assert "master_changed" in history_codes(it.handle_input(Wake()))
     assert it.core.deadline() != it.now
 
 
 def test_pending_batch_is_decided_before_another_kind_of_input() -> None:
     it = elected()
     own = tap(LOCAL)
-    messages = reasons(it.handle_input(own.add("shop", [])))
-    assert messages.index("master changed") < messages.index("group added")
+    messages = history_codes(it.handle_input(own.add("shop", [])))
+    assert messages.index("master_changed") < messages.index("group_added")
 
 
 def test_pending_batch_is_decided_before_a_second_heartbeat_from_the_same_peer() -> None:
     it = elected()
-    assert "master changed" in reasons(it.handle_input(it.peers["beta"].ticked(1, vote=None)))
+    assert "master_changed" in history_codes(it.handle_input(it.peers["beta"].ticked(1, vote=None)))

@@ -102,6 +102,7 @@ def test_every_state_transition_is_logged_with_a_reason() -> None:
                 ("to", "CHECKING"),
                 ("because", "heartbeat received"),
             ),
+            code="host_state_changed",
         ),
         LogEntry(
             "host state changed",
@@ -111,8 +112,9 @@ def test_every_state_transition_is_logged_with_a_reason() -> None:
                 ("to", "RUNNING"),
                 ("because", "its process list was loaded"),
             ),
+            code="host_state_changed",
         ),
-        LogEntry("master changed", (("master", "alpha"), ("epoch", 1))),
+        LogEntry("master changed", (("master", "alpha"), ("epoch", 1)), code="master_changed"),
         LogEntry(
             "Supvisors state changed",
             (
@@ -120,6 +122,7 @@ def test_every_state_transition_is_logged_with_a_reason() -> None:
                 ("to", "DEPLOYMENT"),
                 ("because", "this host is running and a master is elected"),
             ),
+            code="cluster_state_changed",
         ),
         LogEntry(
             "Supvisors state changed",
@@ -128,6 +131,7 @@ def test_every_state_transition_is_logged_with_a_reason() -> None:
                 ("to", "OPERATION"),
                 ("because", "all automatic starts have finished"),
             ),
+            code="cluster_state_changed",
         ),
     ]
 
@@ -258,6 +262,7 @@ def test_new_snapshot_publishes_only_the_changed_statuses() -> None:
             "process events were lost; no host has a copy",
             (("address", "alpha"), ("first", 1), ("last", 1)),
             "warn",
+            code="events_lost",
         ),
         LogEntry(
             "process list loaded",
@@ -302,10 +307,14 @@ def test_adding_and_removing_a_group_publishes_its_statuses() -> None:
     assert [status.application_name for status in core.view().applications] == ["shop"]
     assert notes(added) + notes(removed) == [
         LogEntry(
-            "group added", (("address", "alpha"), ("group", "office"), ("seq", 1), ("changed", 1))
+            "group added",
+            (("address", "alpha"), ("group", "office"), ("seq", 1), ("changed", 1)),
+            code="group_added",
         ),
         LogEntry(
-            "group removed", (("address", "alpha"), ("group", "office"), ("seq", 2), ("changed", 1))
+            "group removed",
+            (("address", "alpha"), ("group", "office"), ("seq", 2), ("changed", 1)),
+            code="group_removed",
         ),
     ]
 
@@ -406,7 +415,9 @@ def test_shutdown_of_one_peer_does_not_change_the_cluster_state() -> None:
     assert bodies(outputs) == []
     assert notes(outputs) == [
         LogEntry(
-            "supervisord is shutting down or reloading", (("address", "beta"), ("mode", "shutdown"))
+            "supervisord is shutting down or reloading",
+            (("address", "beta"), ("mode", "shutdown")),
+            code="supervisord_ending",
         )
     ]
 

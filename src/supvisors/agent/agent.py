@@ -558,7 +558,11 @@ class Agent:
         invocation = Invocation(call.id, call.method, params, send, by, call.role)
         if by and call.method in ROUTED and ROUTED[call.method].is_mutating:
             self._perform(
-                LogEntry("command received on the unix socket", command_log_fields(invocation))
+                LogEntry(
+                    "command received on the unix socket",
+                    command_log_fields(invocation),
+                    code="command_received",
+                )
             )
         self._run(invocation)
 

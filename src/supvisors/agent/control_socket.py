@@ -253,7 +253,11 @@ class ControlSocket:
             invocation = Invocation(request, call.method, call.params, reply, call.by, call.role)
             if spec.is_mutating:
                 self._write_log(
-                    LogEntry("command received over HTTP", command_log_fields(invocation))
+                    LogEntry(
+                        "command received over HTTP",
+                        command_log_fields(invocation),
+                        code="command_received",
+                    )
                 )
             self._run_command(invocation)
 

@@ -596,6 +596,7 @@ class Core:
             "the agent was unresponsive for a while (suspended, or starved of CPU)",
             ("pause_s", round(pause_s, 1)),
             level="warn",
+            code="agent_paused",
         )
         self._membership.postpone(pause_s)
 

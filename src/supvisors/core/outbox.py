@@ -22,9 +22,10 @@ class Outbox:
         reason: str,
         *facts: tuple[str, LogValue],
         level: Literal["debug", "info", "warn"] = "info",
+        code: str = "",
     ) -> None:
         """Add a `LogEntry` that explains a decision."""
-        self._outputs.append(LogEntry(reason, facts, level))
+        self._outputs.append(LogEntry(reason, facts, level, code))
 
     def drain(self) -> list[Output]:
         """Return the collected outputs and empty the queue."""

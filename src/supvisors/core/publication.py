@@ -67,7 +67,9 @@ class StatusPublisher:
         """
         lost = process.forced[address]
         facts = ("process", process.namespec), ("to", lost.state.name), ("why", lost.why)
-        self._outbox.note("process presumed ended", *facts, level="debug")
+        self._outbox.note(
+            "process presumed ended", *facts, level="debug", code="process_presumed_ended"
+        )
 
     def progress(self, changed: Mapping[str, Progress]) -> None:
         """Store the start or stop progress of programs, and publish the statuses that change.
@@ -150,7 +152,8 @@ class StatusPublisher:
         if is_conflict != (process.namespec in self._conflicts):
             self._conflicts ^= {process.namespec}
             reason = "conflict detected" if is_conflict else "conflict resolved"
-            self._outbox.note(reason, ("process", process.namespec), level="debug")
+            code = "conflict_detected" if is_conflict else "conflict_resolved"
+            self._outbox.note(reason, ("process", process.namespec), level="debug", code=code)
 
     def _application(self, name: str) -> None:
         changed = self._applications.refresh(name)

@@ -38,7 +38,8 @@ INCARNATION_PAGE_BYTES: Final = 4 << 20
 FORMAT: Final = 1
 #: How long to wait for the database lock, which an exiting agent may still hold.
 LOCK_TIMEOUT_S: Final = 2.0
-#: Appended to the stored kind of a failure. A column of its own would need a new `FORMAT`.
+#: A kind is stored as `KIND/CODE`, and this follows for a failure. More columns would
+#: need a new `FORMAT`.
 FAILURE_MARK: Final = "!"
 
 
@@ -52,6 +53,7 @@ class HistoryEntry(NamedTuple):
         what, why: a description and its cause. The cause may be empty. For the kind `process`,
             `what` is the name of the state that is assumed for the process.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
+        code: what happened, such as `host_lost`; '' for an entry that version 1.0 wrote.
     """
 
     t_ms: int
@@ -60,10 +62,17 @@ class HistoryEntry(NamedTuple):
     what: str
     why: str
     is_failure: bool = False
+    code: str = ""
+
+    @staticmethod
+    def from_row(t_ms: int, stored_kind: str, who: str, what: str, why: str) -> HistoryEntry:
+        """Return the entry for a row of the history table."""
+        kind, _, code = stored_kind.removesuffix(FAILURE_MARK).partition("/")
+        return HistoryEntry(t_ms, kind, who, what, why, stored_kind.endswith(FAILURE_MARK), code)
 
     def row(self) -> tuple[int, str, str, str, str]:
         """Return the values for the columns of the history table."""
-        kind = self.kind + (FAILURE_MARK if self.is_failure else "")
+        kind = f"{self.kind}/{self.code}" + (FAILURE_MARK if self.is_failure else "")
         return self.t_ms, kind, self.who, self.what, self.why
 
 
@@ -240,19 +249,8 @@ class JournalReader:
                 "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
                 (2 * HISTORY_ENTRIES_MAX,),
             ).fetchall()
-            return [
-                HistoryEntry(
-                    t_ms,
-                    kind.removesuffix(FAILURE_MARK),
-                    who,
-                    what,
-                    why,
-                    kind.endswith(FAILURE_MARK),
-                )
-                for t_ms, kind, who, what, why in convert(
-                    rows[::-1], list[tuple[int, str, str, str, str]]
-                )
-            ]
+            checked = convert(rows[::-1], list[tuple[int, str, str, str, str]])
+            return [HistoryEntry.from_row(*row) for row in checked]
 
     def availability(self) -> dict[int, bytes]:
         """Return the encoded availability of all applications, by the start of its period."""

@@ -38,77 +38,59 @@ class _Template:
 
 
 TEMPLATES: Final[Mapping[str, _Template]] = {
-    "host state changed": _Template("address", "{address}", "{from} → {to}", "{because}"),
-    "host lost": _Template(
+    "host_state_changed": _Template("address", "{address}", "{from} → {to}", "{because}"),
+    "host_lost": _Template(
         "loss", "{address}", "is lost; it was running {processes}", is_failure=True
     ),
-    "host has shut down": _Template("loss", "{address}", "has shut down"),
-    "process presumed ended": _Template(PROCESS_KIND, "{process}", "{to}", "{why}"),
-    "a host's agent restarted": _Template("address", "{address}", "its agent restarted"),
-    "supervisord is shutting down or reloading": _Template(
-        "address", "{address}", "its supervisord is starting a {mode}"
-    ),
-    "supervisord has reloaded": _Template("address", "{address}", "its supervisord has reloaded"),
-    "group added": _Template("address", "{address}", "group {group} was added"),
-    "group removed": _Template("address", "{address}", "group {group} was removed"),
-    "host fenced": _Template("operator", "{address}", "was fenced", "requested on {by}"),
-    "host unfenced": _Template("operator", "{address}", "was unfenced", "requested on {by}"),
-    "process events were lost; no host has a copy": _Template(
+    "host_shut_down": _Template("loss", "{address}", "has shut down"),
+    "process_presumed_ended": _Template(PROCESS_KIND, "{process}", "{to}", "{why}"),
+    "agent_restarted": _Template("address", "{address}", "its agent restarted"),
+    "supervisord_ending": _Template("address", "{address}", "its supervisord is starting a {mode}"),
+    "supervisord_reloaded": _Template("address", "{address}", "its supervisord has reloaded"),
+    "group_added": _Template("address", "{address}", "group {group} was added"),
+    "group_removed": _Template("address", "{address}", "group {group} was removed"),
+    "host_fenced": _Template("operator", "{address}", "was fenced", "requested on {by}"),
+    "host_unfenced": _Template("operator", "{address}", "was unfenced", "requested on {by}"),
+    "events_lost": _Template(
         "address",
         "{address}",
         "events {first} to {last} are missing",
         "no host has a copy",
         is_failure=True,
     ),
-    "master changed": _Template("master", "{master}", "became the master"),
-    "Supvisors state changed": _Template("supvisors", "", "{from} → {to}", "{because}"),
-    "the agent was unresponsive for a while (suspended, or starved of CPU)": _Template(
+    "master_changed": _Template("master", "{master}", "became the master"),
+    "cluster_state_changed": _Template("supvisors", "", "{from} → {to}", "{because}"),
+    "agent_paused": _Template(
         "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
     ),
-    "new rules applied": _Template("operator", "", "new rules applied", "{digest}"),
-    "command received over HTTP": _Template(
-        "operator", "{by}", "requested {command}", "#{request}"
-    ),
-    "command received on the unix socket": _Template(
-        "operator", "{by}", "requested {command}", "#{request}"
-    ),
-    "command received from a member": _Template(
-        "operator", "{by}", "requested {command}", "#{request}"
-    ),
-    "host added to the cluster": _Template(
+    "rules_applied": _Template("operator", "", "rules_applied", "{digest}"),
+    "command_received": _Template("operator", "{by}", "requested {command}", "#{request}"),
+    "host_added": _Template(
         "operator", "{address}", "was added to the cluster", "requested on {by}"
     ),
-    "host removed from the cluster": _Template(
+    "host_removed": _Template(
         "operator", "{address}", "was removed from the cluster", "requested on {by}"
     ),
-    "master lease acquired": _Template(
+    "lease_acquired": _Template(
         "master", "", "this host acquired the master lease", "token {token}"
     ),
-    "master lease released": _Template(
-        "master", "", "this host released the master lease", "{why}"
-    ),
+    "lease_released": _Template("master", "", "this host released the master lease", "{why}"),
     # `by` is the host that reported the state, not the host on which the process runs.
-    "desired state received": _Template(
-        "operator", "{name}", "{wanted}", "{why}, reported by {by}"
-    ),
-    "command overridden": _Template(
+    "intent_received": _Template("operator", "{name}", "{wanted}", "{why}, reported by {by}"),
+    "command_overridden": _Template(
         "operator", "{name}", "'{command}' has no effect", "overridden by the later '{by}'"
     ),
-    "a plan begins": _Template("plan", "{who}", "{verb} began", "{why}"),
-    "a plan has ended": _Template("plan", "{who}", "{verb} finished", "{why}"),
-    "a plan has failed": _Template("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
-    "a plan was overridden": _Template("plan", "{who}", "{verb} was overridden by {text}", "{why}"),
-    "process declared FATAL": _Template(
-        "plan", "{process}", "was marked FATAL", "{why}", is_failure=True
-    ),
-    "a program keeps failing": _Template(
-        "plan", "{process}", "is being retried", "{why}", is_failure=True
-    ),
-    "a program has started after retries": _Template("plan", "{process}", "has started"),
-    "conflict detected": _Template(
+    "plan_began": _Template("plan", "{who}", "{verb} began", "{why}"),
+    "plan_ended": _Template("plan", "{who}", "{verb} finished", "{why}"),
+    "plan_failed": _Template("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
+    "plan_overridden": _Template("plan", "{who}", "{verb} was overridden by {text}", "{why}"),
+    "process_fatal": _Template("plan", "{process}", "was marked FATAL", "{why}", is_failure=True),
+    "retries_began": _Template("plan", "{process}", "is being retried", "{why}", is_failure=True),
+    "retries_ended": _Template("plan", "{process}", "has started"),
+    "conflict_detected": _Template(
         "conflict", "{process}", "runs on more hosts than its rule allows", is_failure=True
     ),
-    "conflict resolved": _Template("conflict", "{process}", "is no longer in conflict"),
+    "conflict_resolved": _Template("conflict", "{process}", "is no longer in conflict"),
 }
 #: The texts for an intent that cancels an earlier one.
 _PROCESS_RELEASED: Final = "is controlled by its rules again"
@@ -143,15 +125,15 @@ class SystemHistory:
         self._journal = journal
 
     def add(self, log_entry: LogEntry) -> None:
-        """Turn a log entry into a history entry if it is one of the kinds listed in `TEMPLATES`."""
-        template = TEMPLATES.get(log_entry.reason)
+        """Turn a log entry into a history entry if its code is in `TEMPLATES`."""
+        template = TEMPLATES.get(log_entry.code)
         if template is None:
             return
         facts = dict(log_entry.facts)
         if facts.get("wanted") == "auto":
             is_process = ":" in str(facts["name"])
             facts["wanted"] = _PROCESS_RELEASED if is_process else _HOST_UNDRAINED
-        if log_entry.reason == "master changed" and facts.get("master") is None:
+        if log_entry.code == "master_changed" and facts.get("master") is None:
             template = _NO_MASTER
         entry = HistoryEntry(
             time.time_ns() // NS_PER_MS,
@@ -160,6 +142,7 @@ class SystemHistory:
             _render(template.what, facts),
             _render(template.why, facts),
             template.is_failure or facts.get("to") in _FAILED_STATES,
+            log_entry.code,
         )
         count = self._count_repeats(entry)
         if count > REPEATS_MAX:

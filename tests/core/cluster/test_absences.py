@@ -14,7 +14,7 @@ from supvisors.core.protocol.inputs import AgentLeaving, SetAbsence, Started
 from supvisors.core.protocol.messages import Absence
 from supvisors.core.protocol.outputs import PersistAbsences, SendHeartbeat
 from supvisors.domain.model import AddressState as A
-from tests.core.stage import LOCAL, Stage, of, reasons, shared_of, stage
+from tests.core.stage import LOCAL, Stage, history_codes, of, shared_of, stage
 from tests.core.taps import tap
 
 SIX = (LOCAL, "beta", "gamma", "console1", "console2", "console3")
@@ -116,7 +116,7 @@ def test_returning_host_does_not_cause_a_loss_of_quorum_while_it_joins() -> None
     it.handle_input(console.fetched())
     it.seconds(1)
     assert it.state("console1") is A.RUNNING
-    assert "master changed" not in reasons(it.outputs)
+    assert "master_changed" not in history_codes(it.outputs)
     it.seconds(10)
     assert it.core.view().master == LOCAL, "it is no voter until it has the table"
 

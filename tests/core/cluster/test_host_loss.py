@@ -287,7 +287,7 @@ def test_process_lost_with_its_host_is_logged_once_although_the_loss_is_declared
         it.handle_input(it.peers["beta"].got(loss_of(it, "gamma", heartbeat)))
         it.seconds(1)
     logged = of(LogEntry, it.outputs)
-    assert sum(each.reason == "host lost" for each in logged) == 2
-    assert [dict(each.facts) for each in logged if each.reason == "process presumed ended"] == [
+    assert sum(each.code == "host_lost" for each in logged) == 2
+    assert [dict(each.facts) for each in logged if each.code == "process_presumed_ended"] == [
         {"process": "shop:web", "to": "FATAL", "why": "lost with gamma"}
     ]

@@ -20,7 +20,7 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.domain.model import AddressState
 from supvisors.domain.model import ProcessState as S
-from tests.core.stage import LOCAL, Stage, changed, of, published, reasons, stage
+from tests.core.stage import LOCAL, Stage, changed, history_codes, of, published, reasons, stage
 from tests.notices import warned
 
 FENCED = Fence("beta", 0, True, LOCAL)
@@ -145,9 +145,7 @@ def test_local_pause_does_not_mark_peers_as_silent() -> None:
     it = stage("beta")
     it.now += 60.0
     outputs = it.handle_input(LocalTick(LOCAL, 1, 1))
-    assert ("the agent was unresponsive for a while (suspended, or starved of CPU)") in reasons(
-        outputs
-    )
+    assert "agent_paused" in history_codes(outputs)
     assert it.state("beta") is AddressState.RUNNING
     silent(it, "beta")
     assert published(it.seconds(6), "beta")[-1] == "SILENT"

@@ -40,9 +40,7 @@ THREE = ("alpha", "beta", "gamma")
 
 def masters(cluster: LinkedCluster, name: str) -> int:
     """Return how often the master has changed on a host, including to no master."""
-    return sum(
-        each.reason == "master changed" for each in of(LogEntry, cluster.nodes[name].outputs)
-    )
+    return sum(each.code == "master_changed" for each in of(LogEntry, cluster.nodes[name].outputs))
 
 
 def run_web(cluster: LinkedCluster, name: str, state: ProcessState = ProcessState.RUNNING) -> None:

@@ -12,7 +12,6 @@ import pytest
 
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss
 from supvisors.core.protocol.messages import RequestAction
-from supvisors.core.protocol.outputs import LogEntry
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
@@ -22,7 +21,7 @@ from supvisors.domain.model import (
 from supvisors.domain.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
-from tests.core.stage import of
+from tests.core.stage import history_codes
 from tests.notices import warned
 
 WEB = "shop:web"
@@ -65,8 +64,7 @@ def test_service_that_never_starts_has_one_lasting_warning() -> None:
 
 
 def logged(it: ManagedCluster, *parts: str) -> list[str]:
-    reasons = (each.reason for each in of(LogEntry, it.outputs))
-    return [each for each in reasons if any(part in each for part in parts)]
+    return [each for each in history_codes(it.outputs) if any(part in each for part in parts)]
 
 
 def test_log_has_one_entry_for_all_retries_and_one_for_the_recovery() -> None:
@@ -74,9 +72,9 @@ def test_log_has_one_entry_for_all_retries_and_one_for_the_recovery() -> None:
     it.run_for(120)
     it.refuses = {}
     it.run_for(30)
-    assert logged(it, "program", "FATAL") == [
-        "a program keeps failing",
-        "a program has started after retries",
+    assert logged(it, "retries", "process_fatal") == [
+        "retries_began",
+        "retries_ended",
     ]
 
 
@@ -85,14 +83,14 @@ def test_log_reports_repeated_crashes() -> None:
     for _ in range(2):
         it.execute_all()
         it.report_states(WEB, "beta", S.EXITED, expected=False)
-    assert logged(it, "program") == ["a program keeps failing"]
+    assert logged(it, "retries") == ["retries_began"]
 
 
 def test_log_does_not_report_a_shutdown_as_a_loss() -> None:
     it = ManagedCluster({WEB: SERVICE})
     it.handle_input(it.peers["gamma"].ticked(1, leaving="supervisord"))
     it.lose("gamma")
-    assert logged(it, "host lost", "host has shut down") == ["host has shut down"]
+    assert logged(it, "host_lost", "host_shut_down") == ["host_shut_down"]
 
 
 def test_log_does_not_report_a_start_as_finished_if_a_failover_continues_it() -> None:
@@ -100,9 +98,9 @@ def test_log_does_not_report_a_start_as_finished_if_a_failover_continues_it() ->
     it.execute_all()
     it.forget()
     shut_down(it, "beta", "shop:db", WEB)
-    assert logged(it, "a plan has ended") == []
+    assert logged(it, "plan_ended") == []
     it.execute_all()
-    assert logged(it, "a plan has ended") != []
+    assert logged(it, "plan_ended") != []
 
 
 def test_why_gives_the_last_error_and_the_time_of_the_next_attempt() -> None:

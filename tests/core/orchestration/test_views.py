@@ -49,8 +49,8 @@ def states_of_db(it: ManagedCluster) -> list[S]:
 
 
 def plan_notes(it: ManagedCluster) -> list[tuple[str, ...]]:
-    notes = [note for note in of(LogEntry, it.outputs) if note.reason.startswith("a plan")]
-    return [(note.reason, *(fact for _, fact in note.facts if fact)) for note in notes]
+    notes = [note for note in of(LogEntry, it.outputs) if note.code.startswith("plan_")]
+    return [(note.code, *(fact for _, fact in note.facts if fact)) for note in notes]
 
 
 def with_job() -> ManagedCluster:
@@ -185,8 +185,8 @@ def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
     it.execute_all()
     assert it.core.view().plans == ()
     assert plan_notes(it) == [
-        ("a plan begins", "shop", "start", why),
-        ("a plan has ended", "shop", "start", why),
+        ("plan_began", "shop", "start", why),
+        ("plan_ended", "shop", "start", why),
     ]
 
 
@@ -195,7 +195,7 @@ def test_failed_plan_is_logged_with_the_reason() -> None:
     it.answers[DB] = (S.STARTING, S.BACKOFF, S.FATAL)
     it.execute_all()
     reason, *_, text = plan_notes(it)[-1]
-    assert reason == "a plan has failed"
+    assert reason == "plan_failed"
     assert text.startswith("shop:db: it does not start on alpha")
 
 
@@ -204,7 +204,7 @@ def test_overridden_plan_is_logged_with_the_later_command() -> None:
     it.ask_master("start_application", "shop")
     it.ask_master("stop_application", "shop")
     assert plan_notes(it)[1] == (
-        "a plan was overridden",
+        "plan_overridden",
         "shop",
         "start",
         "operator alpha#1: start_application shop",
@@ -217,7 +217,7 @@ def test_stop_that_arrives_after_a_later_start_is_logged() -> None:
     it.ask_master("start_application", "shop")
     stop = Cause(5, CauseKind.STOP_APPLICATION, "beta#9", subject="shop")
     it.handle_input(it.peers["beta"].got(DesiredState("shop", stop=stop)))
-    (note,) = (each for each in of(LogEntry, it.outputs) if each.reason == "command overridden")
+    (note,) = (each for each in of(LogEntry, it.outputs) if each.code == "command_overridden")
     assert dict(note.facts)["command"] == "operator beta#9: stop_application shop"
 
 

@@ -18,6 +18,7 @@ from supvisors.agent.handlers.copies import application_copies, copies, copy_cou
 from supvisors.agent.handlers.health import health_fields
 from supvisors.api import results
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetrics
+from supvisors.api.results import HistoryEntryBody
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
 from supvisors.core.protocol.inputs import PeerSnapshot
@@ -131,8 +132,10 @@ def get_history(context: CommandContext, seconds: int) -> list[results.HistoryEn
     """
     since_ms = time.time_ns() // NS_PER_MS - 1000 * seconds
     return [
-        {"date_ms": t_ms, "kind": kind, "who": who, "what": what, "why": why, "failure": failure}
-        for t_ms, kind, who, what, why, failure in context.history(since_ms)
+        HistoryEntryBody(
+            date_ms=t_ms, kind=kind, code=code, who=who, what=what, why=why, failure=failure
+        )
+        for t_ms, kind, who, what, why, failure, code in context.history(since_ms)
     ]
 
 

@@ -286,7 +286,11 @@ class RelayService:
             )
             if spec.is_mutating:
                 self._write_log(
-                    LogEntry("command received from a member", command_log_fields(call))
+                    LogEntry(
+                        "command received from a member",
+                        command_log_fields(call),
+                        code="command_received",
+                    )
                 )
             self._run_locally(call)
 

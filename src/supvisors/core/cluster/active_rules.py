@@ -87,7 +87,9 @@ class ActiveRules:
             return
         self._outbox.emit(PersistRules(record))
         if self._activate(record):
-            self._outbox.note("new rules applied", ("digest", self.digest or None))
+            self._outbox.note(
+                "new rules applied", ("digest", self.digest or None), code="rules_applied"
+            )
         else:
             self._outbox.note("cannot read the stored rules", ("file", record.file), level="warn")
 

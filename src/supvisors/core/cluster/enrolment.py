@@ -301,12 +301,12 @@ class Enrolment:
         address = self._addresses.get(entry.name)
         facts = ("address", entry.name), ("by", entry.by)
         if address is None and not entry.removed:
-            self._outbox.note("host added to the cluster", *facts)
+            self._outbox.note("host added to the cluster", *facts, code="host_added")
             self._membership.add(entry.name)
         elif address is None and entry.name not in (a.name for a in self._addresses.slots):
             self._addresses.remove(self._addresses.add(entry.name))  # its index stays free
         elif address is not None and entry.removed:
-            self._outbox.note("host removed from the cluster", *facts)
+            self._outbox.note("host removed from the cluster", *facts, code="host_removed")
             if address is not self._addresses.local:
                 self._remove(address)
 

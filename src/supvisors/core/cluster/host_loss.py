@@ -268,10 +268,10 @@ class HostLosses:
         self.known[peer.name] = lost
         self._lost |= peer.as_set
         if lost.left:
-            self._outbox.note("host has shut down", ("address", peer.name))
+            self._outbox.note("host has shut down", ("address", peer.name), code="host_shut_down")
         else:
             facts = ("address", peer.name), ("processes", _present_names(lost))
-            self._outbox.note("host lost", *facts, level="warn")
+            self._outbox.note("host lost", *facts, level="warn", code="host_lost")
         # An agent that starts after the loss, or gets a second record of it, sees no change.
         shown = {each for each in self._processes.known_to(peer) if each.is_alive_at(peer)}
         touched = self._processes.replace(peer, lost.processes)

@@ -256,7 +256,9 @@ class Leadership:
         if self.master is not before:
             name = self.master.name if self.master is not None else None
             epoch = vote.epoch if vote is not None else None
-            self._outbox.note("master changed", ("master", name), ("epoch", epoch))
+            self._outbox.note(
+                "master changed", ("master", name), ("epoch", epoch), code="master_changed"
+            )
         return self.master is not before
 
     def _delay_if_challenged(self, voters: Sequence[Voter], chosen: Vote | None) -> Vote | None:

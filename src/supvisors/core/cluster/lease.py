@@ -255,7 +255,9 @@ class Lease:
         else:
             if self.held is None:
                 self._is_forced = False
-                self._outbox.note("master lease acquired", ("token", value.token))
+                self._outbox.note(
+                    "master lease acquired", ("token", value.token), code="lease_acquired"
+                )
             self.held = Vote(value.token, *self._own)
             self.renewed_s = operation.sent_s
             self._next_s = operation.sent_s + (0.0 if self._is_renewal_urgent else RENEW_S)
@@ -284,6 +286,6 @@ class Lease:
     def _step_down(self, why: str) -> None:
         if self.held is not None:
             facts = ("token", self.held.epoch), ("why", why)
-            self._outbox.note("master lease released", *facts, level="warn")
+            self._outbox.note("master lease released", *facts, level="warn", code="lease_released")
         self.held = None
         self._token = None

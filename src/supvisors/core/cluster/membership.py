@@ -255,6 +255,7 @@ class Membership(Reachability):
             ("from", before.name),
             ("to", address.state.name),
             ("because", trigger.value),
+            code="host_state_changed",
         )
         self._publisher.address(address)
         if before is AddressState.RUNNING and address.state is AddressState.SILENT:
@@ -351,7 +352,8 @@ class Membership(Reachability):
         if address is self._local or not self.fences.set_fenced(address.name, fenced, own, auto):
             return
         reason = "host fenced" if fenced else "host unfenced"
-        self._outbox.note(reason, ("address", address.name), ("by", own), ("auto", auto))
+        code = "host_fenced" if fenced else "host_unfenced"
+        self._outbox.note(reason, ("address", address.name), ("by", own), ("auto", auto), code=code)
         self._outbox.emit(PersistFences(self.fences.all()))
         (record,) = (f for f in self.fences.all() if f.address == address.name)
         self._apply_fence(record)
@@ -486,6 +488,7 @@ class Membership(Reachability):
                     "a host's agent restarted",
                     ("address", peer.name),
                     ("boot", received.incarnation),
+                    code="agent_restarted",
                 )
             live.renewed_s = now if self.is_usable(peer) else NEVER
             live.reaches_us_s = NEVER
@@ -583,8 +586,11 @@ class Membership(Reachability):
             self._outbox.emit(PersistFences(self.fences.all()))
         for fence in higher:
             reason = "host fenced" if fence.fenced else "host unfenced"
+            code = "host_fenced" if fence.fenced else "host_unfenced"
             source = () if fence.by == sender.name else (("reported_by", sender.name),)
-            self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *source)
+            self._outbox.note(
+                reason, ("address", fence.address), ("by", fence.by), *source, code=code
+            )
             self._apply_fence(fence)
 
     def _merge_ignored_fences(self) -> None:

@@ -138,6 +138,7 @@ class SystemState:
             ("from", before.name),
             ("to", self.state.name),
             ("because", trigger.value),
+            code="cluster_state_changed",
         )
         self._outbox.emit(Publish(self.status))
         return True

@@ -95,11 +95,13 @@ class Plans:
         if status.reason in RETRIES and slot.key not in self._retried:
             self._retried.add(slot.key)
             facts = ("process", name), ("why", explain.last_failure(outcome))
-            self._outbox.note("a program keeps failing", *facts, level="warn")
+            self._outbox.note("a program keeps failing", *facts, level="warn", code="retries_began")
         elif slot.key in self._retried and status.state not in (*UNSETTLED, *FAILURES):
             self._retried.remove(slot.key)
             if status.state is State.READY:
-                self._outbox.note("a program has started after retries", ("process", name))
+                self._outbox.note(
+                    "a program has started after retries", ("process", name), code="retries_ended"
+                )
 
     def forget(self, key: Key) -> _Plan | None:
         """Remove a program from its group of starts or stops (its plan), and return that plan."""
@@ -119,27 +121,32 @@ class Plans:
                 names = sorted({namespec for _, namespec, _ in plan.slots})
                 plan.who = plan.application or ", ".join(names[:NAMES_MAX])
                 plan.action = _action_of(plan.slots.values())
-                self._note("a plan begins", plan)
+                self._note("a plan begins", plan, code="plan_began")
         self._changed.clear()
 
     def _log_end(self, plan: _Plan) -> None:
         if not plan.who:
             return
         if plan.overridden_by is not None:
-            self._note("a plan was overridden", plan, explain.describe(plan.overridden_by))
+            self._note(
+                "a plan was overridden",
+                plan,
+                explain.describe(plan.overridden_by),
+                code="plan_overridden",
+            )
         elif plan.failure:
-            self._note("a plan has failed", plan, plan.failure)
+            self._note("a plan has failed", plan, plan.failure, code="plan_failed")
         elif not plan.is_continued:
-            self._note("a plan has ended", plan)
+            self._note("a plan has ended", plan, code="plan_ended")
 
-    def _note(self, reason: str, plan: _Plan, text: str = "") -> None:
+    def _note(self, reason: str, plan: _Plan, text: str = "", *, code: str) -> None:
         facts = (
             ("who", plan.who),
             ("verb", plan.action),
             ("why", explain.describe(plan.cause, plan.application)),
             ("text", text),
         )
-        self._outbox.note(reason, *facts, level="debug")
+        self._outbox.note(reason, *facts, level="debug", code=code)
 
     def statuses(self, describe_entry: Callable[[str], str]) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, grouped by command or event, sorted by ID.

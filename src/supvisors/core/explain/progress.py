@@ -167,7 +167,7 @@ class ProgressTracker:
         self._fatal.add(name)
         if is_new and first.status.reason not in RETRIES:  # those are logged once, by `Plans`
             facts = ("process", name), ("why", why)
-            self._outbox.note("process declared FATAL", *facts, level="warn")
+            self._outbox.note("process declared FATAL", *facts, level="warn", code="process_fatal")
 
 
 def _any_in_service(cluster: Cluster, names: Iterable[str]) -> bool:

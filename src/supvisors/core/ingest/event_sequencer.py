@@ -394,6 +394,7 @@ class EventSequencer:
                 ("first", incarnation.published + 1),
                 ("last", last),
                 level="warn",
+                code="events_lost",
             )
             self._outbox.emit(
                 EventGap(address.name, incarnation.boot, incarnation.published + 1, last)

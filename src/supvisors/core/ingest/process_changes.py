@@ -87,20 +87,23 @@ class ProcessChangeHandler:
         match record:
             case GroupAdded():
                 reason = "group added"
+                code = "group_added"
                 infos = record.processes
                 group = record.group
             case GroupRemoved():
                 reason = "group removed"
+                code = "group_removed"
                 infos = ()
                 group = record.group
             case GroupsReset():
                 reason = "supervisord has reloaded"
+                code = "supervisord_reloaded"
                 infos = record.processes
                 group = None
         if group is not None:
             facts.append(("group", group))
         touched = self._processes.replace(address, infos, group)
-        self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)))
+        self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)), code=code)
         self._publisher.processes(touched)
         self._publisher.loading(address)
 
@@ -115,6 +118,7 @@ class ProcessChangeHandler:
             "supervisord is shutting down or reloading",
             ("address", address.name),
             ("mode", record.mode),
+            code="supervisord_ending",
         )
 
     def change(self, address: Address, change: ProcessChanged) -> None:

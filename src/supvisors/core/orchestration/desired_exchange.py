@@ -166,6 +166,7 @@ class DesiredExchange:
                 ("name", _display_name(after)),
                 ("command", describe(late)),
                 ("by", describe(max(after.start, after.stop))),
+                code="command_overridden",
             )
             return
         if after.is_disabled != before.is_disabled:
@@ -182,6 +183,7 @@ class DesiredExchange:
             ("why", describe(cause)),
             ("by", cause.request.partition("#")[0] or cause.address),
             level="debug",
+            code="intent_received",
         )
 
     def _send_to_members(self, records: Iterable[DesiredState]) -> None:

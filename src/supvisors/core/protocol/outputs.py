@@ -89,11 +89,13 @@ class LogEntry:
         facts: the variable parts as names and values, in display order.
         level: `warn` if it needs attention, `info` if it interests operators, and `debug` if it
             interests only developers.
+        code: the kind of history entry (see `journal/system_history.py`), or '' to only log it.
     """
 
     reason: str
     facts: tuple[tuple[str, LogValue], ...] = ()
     level: Literal["debug", "info", "warn"] = "info"
+    code: str = ""
 
 
 @dataclass(frozen=True, slots=True)
