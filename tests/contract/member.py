@@ -49,7 +49,7 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
 )
 from supvisors.core.protocol.outputs import SendCall as Ask_
-from supvisors.core.protocol.records import DesiredState
+from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.domain.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
@@ -158,8 +158,8 @@ class Member:
         if isinstance(part, Call) and part.action == "request":
             return replace(part, request=part.request or self._any.of(Request))
         if isinstance(part, Call):
-            cause = f"operator {NAME}#1: {part.action}"
-            return replace(part, request=None, namespec=f"{group}:{name}", cause=cause)
+            cause = Cause(0, CauseKind.START, f"{NAME}#1")
+            return replace(part, request=None, namespec=f"{group}:{name}", command=cause)
         if isinstance(part, DesiredState):
             return replace(part, name=self._chance.choice((group, f"{group}:{name}", part.name)))
         if isinstance(part, Request):

@@ -21,6 +21,7 @@ from supvisors.bus.zmq.connection_guard import (
 )
 from supvisors.core.protocol.inputs import CallReceived, HeartbeatReceived
 from supvisors.core.protocol.messages import Call, Heartbeat
+from supvisors.core.protocol.records import Cause, CauseKind
 from supvisors.domain.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver
 from tests.contract.test_mesh import TICK, Linked
@@ -30,8 +31,8 @@ from tests.ports import free_port
 pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 
 OTHER_USER = f"uid {NOBODY.pw_uid}"
-CAUSE = "operator beta#1: start shop:web"
-CALL = Call("beta-1", "start", "shop:web", "--as-root", None, "b1", 1, 5, CAUSE)
+CAUSE = Cause(0, CauseKind.START, "beta#1")
+CALL = Call("beta-1", "start", "shop:web", "--as-root", None, "b1", 1, 5, command=CAUSE)
 
 HEARTBEAT = CODEC.encode(HeartbeatEnvelope("b9", 0, 0, Heartbeat(1, SupvisorsState.OPERATION)))
 

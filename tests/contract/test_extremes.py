@@ -66,6 +66,7 @@ from supvisors.core.protocol.records import (
     ApplicationRecord,
     Assignment,
     Cause,
+    CauseKind,
     ClusterRecord,
     DesiredState,
     Director,
@@ -138,7 +139,18 @@ def samples() -> list[Any]:
         NothingYet(1, NAME),
         CallEnvelope(Call("1", "request", "", "", None, BOOT, 2, 5, request=request)),
         CallEnvelope(
-            Call("1", "start", "shop:web", "", None, BOOT, 2, 5, f"operator {NAME}#1", run=command)
+            Call(
+                "1",
+                "start",
+                "shop:web",
+                "",
+                None,
+                BOOT,
+                2,
+                5,
+                command=Cause(0, CauseKind.START, f"{NAME}#1"),
+                run=command,
+            )
         ),
         CallEnvelope(Call("1", "renew", "", "", Vote(1, NAME, BOOT), BOOT, 2, 5)),
         CallResultEnvelope(CallResult("1")),

@@ -188,9 +188,12 @@ def test_desired_state_with_a_far_future_timestamp_is_rejected() -> None:
 
 def call(action: RpcAction, by: str, **fields: Any) -> CallEnvelope:
     """Return a call that alpha gets in time, with the name of an operator of this address."""
-    cause = f"operator {by}#1: {action} shop:web"
+    cause = Cause(0, CauseKind.STOP, f"{by}#1", subject="shop:web")
     return CallEnvelope(
-        replace(Call("1", action, "shop:web", "", None, BOOT, 2, 5, cause), **fields)
+        replace(
+            Call("1", action, "shop:web", "", None, BOOT, 2, 5, "any wording", command=cause),
+            **fields,
+        )
     )
 
 
@@ -231,3 +234,10 @@ def test_history_event_that_clients_would_reject_is_dropped(fields: dict[str, An
     body = replace(ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, NAME), **fields)
     member.send_envelope(HistoryReply(EventHistory(1, NAME, events=(PublishedEvent(1, body),))))
     assert len(member.dropped) == 1
+
+
+@pytest.mark.parametrize("command", [None, Cause(0, CauseKind.CLUSTER_END, f"{NAME}#1")])
+def test_text_of_a_cause_does_not_prove_its_author(command: Cause | None) -> None:
+    member = Member(0)
+    member.send_envelope(call("stop", NAME, cause=f"operator {NAME}#1: stop", command=command))
+    assert member.dropped == {NOT_ITS_OWN: 1}

@@ -181,10 +181,16 @@ def shut(allowed: ExtraArgs, by_rule: bool = True) -> ManagedCluster:
 def ask_of(it: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived:
     """Return a call from another host that starts web on alpha with extra arguments."""
     heartbeat = it.core._coordinator.heartbeats.next_number - 1
-    cause = f"operator {by}#1: start {WEB}"
+    call = Call(f"{by}-{argument}", "start", WEB, argument, None, "1", heartbeat, 5, "forged text")
     return CallReceived(
-        by, Call(f"{by}-{argument}", "start", WEB, argument, None, "1", heartbeat, 5, cause)
+        by, replace(call, command=Cause(0, CauseKind.START, f"{by}#1", subject=WEB))
     )
+
+
+def test_cause_of_a_direct_start_is_formatted_by_the_called_host(it: ManagedCluster) -> None:
+    it.forget()
+    it.handle_input(ask_of(it, ""))
+    assert [each.cause for each in of(RunLocal, it.outputs)] == [f"operator gamma#1: start {WEB}"]
 
 
 @pytest.mark.parametrize("by_rule", [True, False])

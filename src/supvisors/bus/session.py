@@ -77,7 +77,7 @@ from supvisors.core.protocol.messages import (
     NameMessage,
     TableMessage,
 )
-from supvisors.core.protocol.records import DesiredState
+from supvisors.core.protocol.records import CauseKind, DesiredState
 from supvisors.domain.notice import Notice
 
 #: Stands for any sender that is not a known peer.
@@ -565,6 +565,7 @@ def _is_own_call(peer: str, call: Call) -> bool:
         return call.request.by.startswith(f"{peer}#")
     if call.leader is not None:  # a master names the operator whose request it carries out
         return call.leader.address == peer
-    return call.action not in ("start", "stop", "cancel") or call.cause.startswith(
-        f"operator {peer}#"
-    )
+    if call.command is not None:  # the text for the end of the cluster may not name its author
+        is_own = call.command.request.startswith(f"{peer}#")
+        return is_own and call.command.kind is not CauseKind.CLUSTER_END
+    return call.action not in ("start", "stop", "cancel")

@@ -18,7 +18,7 @@ from typing import Final
 
 from supvisors.core.protocol.messages import Call, CallResult, LargeCall, Request, RpcAction, Vote
 from supvisors.core.protocol.outputs import RunLocal, SendCall, SendCallResult, SendTableMessage
-from supvisors.core.protocol.records import DesiredState
+from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
@@ -144,6 +144,7 @@ class PeerCalls:
         cause: str = "",
         request: Request | None = None,
         run: RunCommand | None = None,
+        command: Cause | None = None,
         patience_s: int = TIMEOUT_S,
         is_void: Callable[[], bool] = _never,
     ) -> None:
@@ -151,7 +152,7 @@ class PeerCalls:
 
         Args:
             leader: this agent's claim as master, or None for an operator's command.
-            cause, request, run: as in `Call`.
+            cause, request, run, command: as in `Call`.
             patience_s: the timeout for the response.
             is_void: returns whether the call is obsolete and must not be repeated.
         """
@@ -193,6 +194,7 @@ class PeerCalls:
             cause,
             request,
             run=run,
+            command=command,
         )
         pending.retry_s = first_s
         self._send(address, pending.call)

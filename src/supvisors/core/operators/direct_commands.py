@@ -14,6 +14,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.orchestration import explain
+from supvisors.core.orchestration.explain import describe
 from supvisors.core.protocol.messages import CallResult, RpcAction
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
@@ -71,7 +72,7 @@ class DirectCommands:
         *,
         is_start: bool,
         waits: bool,
-        cause: str,
+        cause: Cause,
         arguments: str = "",
     ) -> None:
         """Start or stop processes, given as namespec and host, and call `done` once.
@@ -87,7 +88,13 @@ class DirectCommands:
             action: RpcAction = "start" if is_start else "stop"
             on_response = partial(setattr, part, "response")
             self._calls.call(
-                part.address, action, part.namespec, arguments, on_response, cause=cause
+                part.address,
+                action,
+                part.namespec,
+                arguments,
+                on_response,
+                cause=describe(cause),
+                command=cause,
             )
 
     def respond(self) -> None:

@@ -162,7 +162,7 @@ class RequestForwarder:
             partial(self._respond, command.request),
             is_start=True,
             waits=command.wait,
-            cause=describe(cause_of(request, 0)),
+            cause=cause_of(request, 0),
             arguments=command.argument,
         )
 
@@ -247,7 +247,7 @@ class RequestForwarder:
     def _restart_duplicates(self, input_: MasterRequest, request: Request) -> None:
         """Restart one host's copies directly, because a stored restart would replace all copies."""
         targets = [(name, self._addresses[request.address]) for name in request.names]
-        cause = describe(cause_of(request, 0))
+        cause = cause_of(request, 0)
         send = partial(self._direct.send, targets, waits=True, cause=cause)
         before = list(map(self._desired.of_slot, request.names))
 
@@ -311,7 +311,7 @@ class RequestForwarder:
                 self._waiting.add(input_.request, replace(request, names=written), timestamp, [])
 
         def confirmed(response: CallResult) -> None:
-            cause = describe(cause_of(request, timestamp))
+            cause = cause_of(request, timestamp)
             done = partial(stopped, response)
             self._direct.send(direct, done, is_start=False, waits=input_.wait, cause=cause)
 
@@ -412,8 +412,9 @@ class RequestForwarder:
             self._calls.done(CallResult(call.call_id, "FAILED", text))
 
     def _run(self, call: Call, argument: str) -> None:
+        cause = call.cause if call.command is None else describe(call.command)
         self._outbox.emit(
-            RunLocal(call.call_id, call.action, call.namespec, argument, call.cause, call.run)
+            RunLocal(call.call_id, call.action, call.namespec, argument, cause, call.run)
         )
 
     def _respond(self, request: RequestId, response: CallResult) -> None:

@@ -774,11 +774,13 @@ class Call:
         heartbeat: the number of the last heartbeat received from the called agent, which lets that
             agent measure the age of the call on its own clock.
         timeout_s: how long after that heartbeat the call may still be executed.
-        cause: a message that explains why a process is started or stopped; see `ProcessInfo.cause`.
+        cause: why the master starts or stops a process, as a message; see `ProcessInfo.cause`.
         request: the request for the master, if `action` is `request`.
         desired: the records to merge, if `action` is `desired`.
         run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
             one, and a stop applies to whichever run is active.
+        command: the operator's command behind a start or stop without `leader`. The called agent
+            checks its author, and formats the cause itself.
     """
 
     call_id: Name
@@ -793,6 +795,7 @@ class Call:
     request: Request | None = None
     desired: tuple[DesiredState, ...] = ()
     run: RunCommand | None = None
+    command: Cause | None = None
 
 
 @dataclass(frozen=True, slots=True)
