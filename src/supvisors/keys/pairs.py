@@ -67,11 +67,11 @@ def new_pair() -> tuple[str, str]:
             return public, secret
 
 
-def read_secret(path: str, missing_message: str, invalid_hint: str) -> str:
+def read_secret(path: str, missing: tuple[str, str], invalid_hint: str) -> str:
     """Return the secret key in a file.
 
     Args:
-        missing_message: the error for a missing file, in the form `problem. Hint`.
+        missing: the problem and the hint for a missing file.
         invalid_hint: the hint for a file that does not contain a valid key.
 
     Raises:
@@ -83,8 +83,7 @@ def read_secret(path: str, missing_message: str, invalid_hint: str) -> str:
                 mode = stat.S_IMODE(os.fstat(stream.fileno()).st_mode)
                 data = stream.read(FILE_BYTES_MAX)
         except FileNotFoundError:
-            problem, _, hint = missing_message.partition(". ")
-            raise KeysError(path, problem, hint) from None
+            raise KeysError(path, *missing) from None
     if mode & 0o077:
         raise KeysError(
             path,
@@ -134,7 +133,7 @@ def public_of_file(path: str) -> str:
         KeysError: the file is missing, unreadable, invalid or accessible to other users.
     """
     hint = "Create a key file with 'supvisors keys client make FILE'"
-    return public_of(read_secret(path, f"the file does not exist. {hint}", hint), path, hint)
+    return public_of(read_secret(path, ("the file does not exist", hint), hint), path, hint)
 
 
 # --- file system errors --------------------------------------------------------------------

@@ -17,7 +17,8 @@ from supvisors.system.atomic_file import sync_directory, write_file
 NEXT_NAME: Final = "next"
 
 _NO_ROTATION: Final = (
-    "no key rotation is in progress. Run 'supvisors keys rotate' to create a new key"
+    "no key rotation is in progress",
+    "Run 'supvisors keys rotate' to create a new key",
 )
 _INVALID_HINT: Final = "Remove the file, and run 'supvisors keys rotate' again"
 

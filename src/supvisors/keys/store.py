@@ -47,7 +47,7 @@ REMOVED_SUFFIX: Final = ".removed"
 
 #: A valid name is a word or an IPv6 address, and is therefore safe as a file name.
 _NAME = re.compile(r"[\w:][\w.:-]*")
-_NO_OWN: Final = "this host has no key yet. Run 'supvisors keys init'"
+_NO_OWN: Final = "this host has no key yet", "Run 'supvisors keys init'"
 _BAD_OWN: Final = "Restore the file, or remove it and run 'supvisors keys init'"
 
 
