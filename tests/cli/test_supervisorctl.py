@@ -17,7 +17,7 @@ from supervisor.xmlrpc import Faults
 
 from supvisors import supvisorsctl
 from supvisors.api.table import SPECS
-from supvisors.supervisorctl import make_supvisors_controller_plugin
+from supvisors.supervisorctl import _explain_rejections, make_supvisors_controller_plugin
 from supvisors.supervisorctl.arguments import usage
 from supvisors.supervisorctl.commands import COMMANDS
 from supvisors.supervisorctl.rendering import table, tree
@@ -386,3 +386,18 @@ def test_a_classic_alias_rejects_missing_arguments(server: Server, line: str) ->
     printed, status = run(server, line, factory=CLASSIC)
     assert "is missing" in printed
     assert (status, server.calls) == (LSBInitExitStatuses.INVALID_ARGS, [])
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("shop:db", "spawn error"),
+        ("shop:db is disabled", "disabled"),
+        ("shop:db has self_fence", "shop:db has self_fence"),
+    ],
+)
+def test_start_shows_a_rejection_whatever_its_wording(text: str, shown: str) -> None:
+    own = DefaultControllerPlugin(None)
+    _explain_rejections(own)
+    fault = {"status": Faults.SPAWN_ERROR, "description": f"SPAWN_ERROR: {text}"}
+    assert own._startresult({**fault, "group": "shop", "name": "db"}) == f"shop:db: ERROR ({shown})"

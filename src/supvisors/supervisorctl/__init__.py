@@ -130,10 +130,10 @@ def _explain_rejections(own: Any) -> None:
 
     def startresult(result: dict[str, Any]) -> Any:
         code = result["status"]
-        text = result.get("description", "")
-        if code != Faults.SPAWN_ERROR or " is " not in text:  # Supervisor gives only the name
+        text = result.get("description", "").removeprefix("SPAWN_ERROR: ")
+        if code != Faults.SPAWN_ERROR or " " not in text:  # Supervisor gives only the name
             return original(result)
-        why = text.partition(" is ")[2]
+        why = text.removeprefix(f"{result['group']}:{result['name']} is ")
         return f"{make_namespec(result['group'], result['name'])}: ERROR ({why})"
 
     own._startresult = startresult
