@@ -190,7 +190,9 @@ def ask_of(it: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived
 def test_cause_of_a_direct_start_is_formatted_by_the_called_host(it: ManagedCluster) -> None:
     it.forget()
     it.handle_input(ask_of(it, ""))
-    assert [each.cause for each in of(RunLocal, it.outputs)] == [f"operator gamma#1: start {WEB}"]
+    assert [each.cause for each in of(RunLocal, it.outputs)] == [
+        f"operator gamma#1: start_process {WEB}"
+    ]
 
 
 @pytest.mark.parametrize("by_rule", [True, False])
