@@ -178,6 +178,8 @@ def check_call(call: Call) -> None:
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
+    if call.command is not None:
+        check_range(call.command.timestamp, call.command.at_a_time)
 
 
 def _check_run_command(call: Call) -> None:
