@@ -177,7 +177,8 @@ def test_a_plan_takes_the_name_as_an_argument(server: Server, action: str) -> No
 @pytest.mark.parametrize("name", COMMANDS)
 def test_each_command_matches_its_method_signature_and_has_help(server: Server, name: str) -> None:
     command = COMMANDS[name]
-    assert len(command.params.split()) == len(SPECS[command.method].parameters)
+    spec = SPECS[command.method]
+    assert spec.required_count <= len(command.params.split()) <= len(spec.parameters)
     if command.method_for_name:
         assert len(SPECS[command.method_for_name].parameters) == 1
     printed, _ = run(server, f"help {name}")

@@ -27,13 +27,14 @@ class Console:
         self.director = cluster.sources["d1"]
         self._loses = loses
         self.answers: list[dict[str, object]] = []
+        self.local_calls: list[Invocation] = []
         self.commands = MemberCommands(
             cluster.follower,
             address="desk",
             request=self._request,
             directors=cluster.directors,
-            run=lambda call: pytest.fail(f"{call} is for a director"),
-            runs_here=lambda _name: False,
+            run=self.local_calls.append,
+            runs_here=lambda name: name == "a:here",
             is_application=lambda _name: False,
             local_status=lambda: (
                 (),
@@ -46,6 +47,7 @@ class Console:
             is_removed=lambda: False,
         )
         self.commands.run(Invocation(1, "stop_application", ["shop", True], self._answer))
+        assert not self.local_calls
 
     def _answer(self, **fields: object) -> None:
         self.answers.append(fields)
@@ -134,3 +136,27 @@ def test_cache_keeps_only_the_latest_responses_and_separates_members() -> None:
         False,
         False,
     ]
+
+
+def test_member_runs_only_the_commands_that_the_table_routes_to_it(tmp_path: Path) -> None:
+    cases = [
+        ("get_hooks", [], True),
+        ("get_status", [], False),
+        ("get_versions", ["desk"], True),
+        ("get_versions", ["d1"], False),
+        ("get_address_info", ["desk"], False),
+        ("change_log_level", ["info", ""], True),
+        ("change_log_level", ["info", "d1"], False),
+        ("tail_process", ["a:here", ""], True),
+        ("tail_process", ["a:here", "d1"], False),
+        ("tail_process", ["a:away", ""], False),
+    ]
+
+    async def scenario(cluster: RelayCluster) -> None:
+        console = Console(cluster, "")
+        for method, params, is_local in cases:
+            call = Invocation(2, method, params, console._answer)
+            console.commands.run(call)
+            assert (call in console.local_calls) == is_local, call
+
+    run_scenario(scenario, tmp_path)
