@@ -178,8 +178,8 @@ def check_call(call: Call) -> None:
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
-    if call.command is not None:
-        check_range(call.command.timestamp, call.command.at_a_time)
+    if call.command is not None:  # it only describes the call, so it has no timestamp
+        check_range(call.command.timestamp, call.command.at_a_time, maximum=0)
 
 
 def _check_run_command(call: Call) -> None:

@@ -311,7 +311,7 @@ class RequestForwarder:
                 self._waiting.add(input_.request, replace(request, names=written), timestamp, [])
 
         def confirmed(response: CallResult) -> None:
-            cause = cause_of(request, timestamp)
+            cause = cause_of(request, 0)
             done = partial(stopped, response)
             self._direct.send(direct, done, is_start=False, waits=input_.wait, cause=cause)
 
