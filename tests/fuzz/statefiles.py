@@ -17,7 +17,7 @@ import zmq
 from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.protocol.records import DesiredState
 from supvisors.keys import KeysError, KeyStore
-from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, INTENTS, RecordKind
+from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, RecordKind
 from supvisors.storage.saved_records import SavedRecords
 from tests.contract.anything import Anything
 from tests.contract.member import RULES
@@ -25,7 +25,7 @@ from tests.core.managed import ManagedCluster
 from tests.fuzz.target import FuzzTarget, mutate
 from tests.journal.harness import RecordingLog
 
-KINDS: Final[tuple[RecordKind[Any], ...]] = (FENCES, DESIRED, INTENTS, ABSENCES)
+KINDS: Final[tuple[RecordKind[Any], ...]] = (FENCES, DESIRED, ABSENCES)
 NAMES: Final = ("alpha", "beta", "gamma", "delta", *RULES, "shop:each at gamma", "line\nend")
 
 

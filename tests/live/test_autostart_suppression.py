@@ -37,7 +37,6 @@ PROGRAMS = """
     command = sleep 1000
     startsecs = 0
 """
-WANTED = {"stopped": "stopped", "disabled": "disabled", "other": "auto"}
 
 
 @pytest.fixture
@@ -45,13 +44,14 @@ def held(host: LiveHost, probe: Probe) -> Probe:
     """A host on which an operator has stopped one of four programs and disabled another."""
     state_dir = host.directory / "supervisord.state"  # the default
     state_dir.mkdir()
-    intents = [
-        {"kind": "process", "name": f"band:{name}", "wanted": wanted, "stamp": 1, "by": "alpha"}
-        for name, wanted in WANTED.items()
+    programs = [
+        {"namespec": "band:stopped", "stopped_at": 1},
+        {"namespec": "band:disabled", "is_disabled": True},
+        {"namespec": "band:other"},
+        {"namespec": "supvisors:supvisors", "stopped_at": 1},
     ]
-    intents.append({**intents[0], "name": "supvisors:supvisors"})
-    content = {"v": 1, "intents": intents}
-    (state_dir / "intents.json").write_text(json.dumps(content))
+    content = {"v": 1, "instructions": [{"programs": programs}]}
+    (state_dir / "instructions.json").write_text(json.dumps(content))
     options = f"address_list = alpha\nevent_port = {free_port()}\n"
     host.write(PROGRAMS, options)
     host.start()
@@ -113,10 +113,10 @@ def test_a_manual_start_overrides_a_stop_but_not_a_disable(host: LiveHost, held:
     assert again["cause"] == BY_AUTORESTART, "an automatic restart is not held back"
 
 
-def test_damaged_intents_file_does_not_suppress_autostart(host: LiveHost, held: Probe) -> None:
+def test_damaged_instructions_file_does_not_suppress_autostart(host: LiveHost, held: Probe) -> None:
     wait_others(held, 1)
     host.wait_executed()
-    (host.directory / "supervisord.state" / "intents.json").write_text("{")
+    (host.directory / "supervisord.state" / "instructions.json").write_text("{")
     host.rpc().supervisor.restart()
     held.inputs.wait("GroupsReset")
     held.inputs.wait("ProcessChanged", name="disabled", state=RUNNING)

@@ -121,16 +121,16 @@ def test_exit_of_an_adopted_process_is_reported_and_triggers_autorestart(
 
 
 def test_adopted_process_with_a_pending_stop_is_not_restarted(host: LiveHost, probe: Probe) -> None:
-    """The previous agent had saved the stop as an intent, and sent the signal."""
+    """The previous agent had saved the stop, and sent the signal."""
     state_dir = host.directory / "state"
     options = f"address_list = alpha\nevent_port = {host.event_port}\nstate_dir = {state_dir}\n"
     host.write(SLEEPER + "    autorestart = true\n", options)
     host.start()
     pid = host.wait_state("sleeper", "RUNNING")["pid"]
-    intent = {"kind": "process", "name": "sleeper:sleeper", "wanted": "stopped", "stamp": 1}
-    content = {"v": 1, "intents": [{**intent, "by": "beta", "why": "an operator"}]}
+    stopped = {"namespec": "sleeper:sleeper", "stopped_at": 1}
+    content = {"v": 1, "instructions": [{"programs": [stopped]}]}
     state_dir.mkdir()
-    state_dir.joinpath("intents.json").write_text(json.dumps(content))
+    state_dir.joinpath("instructions.json").write_text(json.dumps(content))
     kill_and_start(host)
     assert host.info("sleeper")["pid"] == pid
     os.kill(pid, signal.SIGTERM)

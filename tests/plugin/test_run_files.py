@@ -20,10 +20,6 @@ from tests.live.harness import wait_for
 OWN = os.geteuid()
 
 
-def intent(name: str, wanted: str, kind: str = "process", **more: Any) -> dict[str, Any]:
-    return {"kind": kind, "name": name, "wanted": wanted, "stamp": 5, "by": "alpha", **more}
-
-
 def write(path: Path, content: Any) -> None:
     path.write_bytes(content if isinstance(content, bytes) else json.dumps(content).encode())
 
@@ -36,24 +32,7 @@ def files_in(directory: object, logger: Any, uid: int = OWN) -> RunFiles:
     return files
 
 
-def test_old_intents_file_is_used_until_the_agent_saves_an_instructions_file(
-    tmp_path: Path, logger: Any
-) -> None:
-    intents = [
-        intent("g:stopped", "stopped"),
-        intent("g:off", "disabled"),
-        intent("g:given", "auto", argument="-v"),
-        intent("g:here at alpha", "stopped"),
-        intent("g:there at beta", "stopped"),
-        intent("alpha", "drained", "address"),
-    ]
-    write(tmp_path / "intents.json", {"v": 1, "address": "alpha", "intents": intents})
-    assert files_in(tmp_path, logger).instructions().programs == (
-        Instruction("g:stopped", stopped_at=5),
-        Instruction("g:off", is_disabled=True),
-        Instruction("g:given", arguments="-v"),
-        Instruction("g:here", stopped_at=5),
-    )
+def test_reads_the_instructions_that_the_agent_has_saved(tmp_path: Path, logger: Any) -> None:
     saved = Instructions(9, False, (Instruction("g:*", assigned_to="beta", is_managed=True),))
     registers = SavedRecords(str(tmp_path), Log())
     registers.save_instructions(saved)
@@ -64,26 +43,26 @@ def test_old_intents_file_is_used_until_the_agent_saves_an_instructions_file(
 
 DAMAGED: dict[str, Any] = {
     "empty": b"",
-    "cut": b'{"v": 1, "intents": [{"kind": "proc',
+    "cut": b'{"v": 1, "records": [{"kind": "proc',
     "no text": b"\xff\xfe",
     "deep": b"[" * 100_000,
     "a number": 1,
-    "another version": {"v": 2, "intents": [intent("g:n", "stopped")]},
-    "no version": {"intents": []},
-    "no list": {"v": 1, "intents": {"g:n": "stopped"}},
-    "no intents": {"v": 1},
-    "no objects": {"v": 1, "intents": ["g:n"]},
+    "another version": {"v": 2, "records": [{"programs": []}]},
+    "no version": {"records": []},
+    "no list": {"v": 1, "records": {"g:n": "stopped"}},
+    "no records": {"v": 1},
+    "no objects": {"v": 1, "records": ["g:n"]},
 }
 
 
-@pytest.mark.parametrize("name", ["intents", "instructions", "ended_runs"])
+@pytest.mark.parametrize("name", ["instructions", "ended_runs"])
 @pytest.mark.parametrize("damage", DAMAGED)
 def test_a_damaged_file_is_empty_and_logged(
     tmp_path: Path, logger: Any, damage: str, name: str
 ) -> None:
     content = DAMAGED[damage]
     if isinstance(content, dict):
-        content = {key.replace("intents", name): value for key, value in content.items()}
+        content = {key.replace("records", name): value for key, value in content.items()}
     write(tmp_path / f"{name}.json", content)
     files = files_in(tmp_path, logger)
     assert (files.instructions(), files.take_ended_runs()) == (Instructions(), [])

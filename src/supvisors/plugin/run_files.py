@@ -1,7 +1,7 @@
 """Files in `state_dir` that preserve operators' stops and ended runs for the next supervisord.
 
 - `instructions.json` has the desired state of the programs, such as stopped or disabled. The agent
-  writes it. Until it exists, the `intents.json` of an earlier version is imported.
+  writes it.
 - `local_stops.json` names the managed programs that were stopped with `supervisorctl stop`. It is
   updated in the background, and only prevents `autostart`, so a stale copy cannot start anything.
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
@@ -33,7 +33,6 @@ from supvisors.runtime.run_json import instructions_from_json, report_to_json, r
 T = TypeVar("T")
 
 INSTRUCTIONS: Final = "instructions"
-INTENTS: Final = "intents"
 LOCAL_STOPS: Final = "local_stops"
 ENDED_RUNS: Final = "ended_runs"
 VERSION: Final = 1
@@ -85,11 +84,7 @@ class RunFiles:
 
     def instructions(self) -> Instructions:
         """Return the programs' desired state, such as stopped or disabled, saved by the agent."""
-        if os.path.lexists(self._path(INSTRUCTIONS)):
-            found = self._read(INSTRUCTIONS, _parse_instructions, _STOPS_AT_RISK)
-        else:
-            found = self._read(INTENTS, _import_intents, _STOPS_AT_RISK)
-        return found or Instructions()
+        return self._read(INSTRUCTIONS, _parse_instructions, _STOPS_AT_RISK) or Instructions()
 
     def local_stops(self) -> frozenset[str]:
         """Return the programs that `supervisorctl stop` stopped under earlier supervisords."""
@@ -260,25 +255,3 @@ def _parse_runs(content: dict[str, Any]) -> list[ProgramReport]:
             raise ValueError(f"the entry for {namespec} is not an ended run")
         reports.append(ProgramReport(namespec, 0, run))
     return reports
-
-
-def _import_intents(content: dict[str, Any]) -> Instructions:
-    """Convert the stops, disables and extra arguments in an earlier version's `intents.json`.
-
-    An entry named `NAMESPEC at HOST` applies to one host. Entries for other hosts, which a
-    director's file also has, are skipped.
-    """
-    here = content.get("address")
-    programs: dict[str, dict[str, Any]] = {}
-    for intent in content[INTENTS]:
-        namespec, _, host = str(intent["name"]).partition(" at ")
-        if intent["kind"] != "process" or (here and host not in ("", here)):
-            continue
-        program = programs.setdefault(namespec, {"namespec": namespec})
-        if intent["wanted"] == "stopped":
-            program["stopped_at"] = max(1, intent["stamp"], program.get("stopped_at", 0))
-        if intent["wanted"] == "disabled":
-            program["is_disabled"] = True
-        if intent.get("argument"):
-            program["arguments"] = intent["argument"]
-    return instructions_from_json({"programs": list(programs.values())})

@@ -57,14 +57,6 @@ class BackgroundSaver(Generic[Record]):
             self._report_error(error)
             return ()
 
-    def set_aside(self, suffix: str) -> None:
-        """Append a suffix to the file's name, so that it is not loaded again."""
-        try:
-            if self._file is not None:
-                self._file.set_aside(suffix)
-        except StateError as error:
-            self._report_error(error)
-
     def save(self, records: tuple[Record, ...], *, waits: bool = True) -> None:
         """Replace the saved records. A slow write continues in the background.
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
-from typing import Any, Final, Generic, Literal, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
@@ -28,30 +28,10 @@ from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
-
-@dataclass(frozen=True, slots=True)
-class SavedIntent:
-    """An entry of `intents.json`, in which earlier versions saved operators' commands.
-
-    Attributes:
-        name: a host, a namespec, or `NAMESPEC at HOST` for a replica.
-        stamp: a hybrid timestamp.
-        by: the host that took the command.
-    """
-
-    kind: Literal["process", "address"]
-    name: str
-    wanted: Literal["auto", "started", "stopped", "disabled", "drained"]
-    stamp: int
-    by: str
-    argument: str = ""
-
-
 Record = TypeVar(
     "Record",
     Fence,
     DesiredState,
-    SavedIntent,
     Absence,
     RosterEntry,
     Checkpoint,
@@ -116,12 +96,6 @@ DESIRED: Final = RecordKind(
     DesiredState,
     "the commands that were neither committed nor sent to another host are lost",
     "Repeat the stop and disable commands that were given while this host had no master",
-)
-INTENTS: Final = RecordKind(
-    "intents",
-    SavedIntent,
-    "this host no longer knows what operators have stopped, disabled or drained",
-    "Repeat the stop, disable and drain commands that should still apply",
 )
 ABSENCES: Final = RecordKind(
     "absences",
@@ -233,18 +207,6 @@ class StateFile(Generic[Record]):
             write_file(self._path, msgspec.json.encode(content) + b"\n")
         except OSError as error:
             raise self._disk_error("cannot be written", error, "write") from error
-
-    def set_aside(self, suffix: str) -> None:
-        """Append a suffix to the file's name, so that it is not loaded again.
-
-        Raises:
-            StateError: it cannot be renamed.
-        """
-        try:
-            os.replace(self._path, self._path + suffix)
-            sync_directory(self.directory)
-        except OSError as error:
-            raise self._disk_error("cannot be renamed", error, "write") from error
 
     def _decoded(self, data: bytes) -> tuple[Record, ...]:
         content = msgspec.json.decode(data, type=dict[str, msgspec.Raw])

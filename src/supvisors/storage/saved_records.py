@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 from supvisors.core.plausibility import are_plausible
@@ -22,8 +22,6 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import (
     NO_STORED_RULES,
-    Cause,
-    CauseKind,
     DesiredState,
     DirectorRecord,
     RulesRecord,
@@ -37,38 +35,13 @@ from supvisors.storage.record_file import (
     DIRECTORS,
     FENCES,
     INSTRUCTIONS,
-    INTENTS,
     REPORTS,
     ROSTER,
     RULES,
-    SavedIntent,
 )
 from supvisors.system.log import Log
 
 Record = TypeVar("Record", Fence, DesiredState, Absence, RosterEntry)
-
-
-def _convert_intents(intents: Iterable[SavedIntent]) -> Iterator[DesiredState]:
-    """Convert the entries of an earlier version's `intents.json` to desired state records."""
-    for intent in intents:
-        if intent.kind == "address":
-            if intent.wanted == "drained":
-                cause = Cause(intent.stamp, CauseKind.DRAIN, intent.by, address=intent.name)
-                yield DesiredState("", intent.name, stop=cause)
-            continue
-        namespec, _, replica = intent.name.partition(" at ")
-        if intent.wanted == "stopped":
-            cause = Cause(intent.stamp, CauseKind.STOP, intent.by, "", namespec, replica)
-            yield DesiredState(namespec, replica, stop=cause)
-            continue
-        if intent.wanted == "disabled":
-            cause = Cause(intent.stamp, CauseKind.DISABLE, intent.by, "", namespec, replica)
-            yield DesiredState(namespec, replica, disable=cause)
-        if intent.argument:
-            cause = Cause(
-                intent.stamp, CauseKind.START, intent.by, "", namespec, arguments=intent.argument
-            )
-            yield DesiredState(namespec, replica, arguments=cause)
 
 
 class SavedRecords:
@@ -81,7 +54,6 @@ class SavedRecords:
     def __init__(self, state_dir: str | None, log: Log) -> None:
         self._log = log
         self._fences = BackgroundSaver(state_dir, FENCES, log)
-        self._intents = BackgroundSaver(state_dir, INTENTS, log)
         self._desired = BackgroundSaver(state_dir, DESIRED, log)
         self._absences = BackgroundSaver(state_dir, ABSENCES, log)
         self._roster = BackgroundSaver(state_dir, ROSTER, log)
@@ -93,7 +65,6 @@ class SavedRecords:
         self._reports = BackgroundSaver(state_dir, REPORTS, log)
         self._savers: tuple[BackgroundSaver[Any], ...] = (
             self._fences,
-            self._intents,
             self._desired,
             self._absences,
             self._roster,
@@ -131,24 +102,12 @@ class SavedRecords:
         Args:
             journal_incarnations: address -> (boot ID, last event number) pairs from the journal.
         """
-        desired = self._import_intents(self._plausible(self._desired.load()))
+        desired = self._plausible(self._desired.load())
         fences = self._plausible(self._fences.load())
         absences = self._plausible(self._absences.load())
         return Started(
             fences, desired, journal_incarnations, absences, reports=self._reports.load()
         )
-
-    def _import_intents(self, saved: tuple[DesiredState, ...]) -> tuple[DesiredState, ...]:
-        """Return `saved` plus the desired state in an earlier version's `intents.json`."""
-        intents = self._intents.load()
-        if not intents:
-            return saved
-        imported = self._plausible(tuple(_convert_intents(intents)))
-        self._desired.save(saved + imported)
-        if self._desired.is_saved:  # otherwise the next agent imports them again, which is harmless
-            self._intents.set_aside(".imported")
-        self._log.write("info", "imported intents.json", [("entries", len(imported))])
-        return saved + imported
 
     def _plausible(self, records: tuple[Record, ...]) -> tuple[Record, ...]:
         """Omit records dated so far in the future that no later change could replace them."""
