@@ -252,7 +252,7 @@ def test_an_example_runs_again_after_a_host_is_killed(tmp_path: Path, name: str)
 
 
 @pytest.mark.long("live-long")
-def test_check_lists_exactly_the_programs_that_do_not_fail_over_when_a_host_is_killed(
+def test_check_and_what_if_list_the_programs_that_do_not_fail_over_when_a_host_is_killed(
     tmp_path: Path,
 ) -> None:
     example = Example(EVERY_REASON)
@@ -260,17 +260,16 @@ def test_check_lists_exactly_the_programs_that_do_not_fail_over_when_a_host_is_k
         listed = listed_by_check(hosts)
         before = start_everything(hosts, example)
         assert [name for name in before if "alpha" not in before[name]] == ["full:filler"]
-        after = kill(hosts, "alpha", example.services - listed.keys())
+        down = set(hosts.by_name["beta"].rpc().supvisors.plan_loss("alpha")["down"])
+        assert down - listed.keys() == {"stops:victim", "whole:late", "full:large"}
+        after = kill(hosts, "alpha", example.services - listed.keys() - down)
         moved = {n for n in example.services if set(after.get(n, ())) - set(before[n])}
-    assert moved == example.services - listed.keys()
+    assert moved == example.services - listed.keys() - down
     assert listed == {
         "single:needed": "one_allowed_host",
         "single:stays": "continue",
         "single:index_0": "one_allowed_host",
         "single:everywhere": "one_per_host",
         "stops:cause": "stop_application",
-        "stops:victim": "stopped_with_another",
-        "whole:late": "needs_another",
         "full:filler": "one_allowed_host",
-        "full:large": "loading",
     }

@@ -2,12 +2,13 @@
 
 The analysis follows `core/reconciler/`, and tests/live/test_rules_examples.py compares
 it with real hosts that are killed. It sees only this host's configuration, so it assumes that the
-other hosts have the same programs.
+other hosts have the same programs. Capacity and the effects of other programs are left to
+`supvisors what-if loss`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -17,9 +18,7 @@ from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem, Settings
 from supvisors.domain.model import (
     ALL_ADDRESSES,
-    ProcessRule,
     RunningFailureStrategy,
-    StartingFailureStrategy,
     StartingStrategy,
     is_label,
 )
@@ -27,7 +26,6 @@ from supvisors.plugin.config_hook import SECTION
 from supvisors.rules import ClusterRules
 from supvisors.rules.cluster_rules import ManagedApplication
 from supvisors.rules.diagnostics import file_of
-from supvisors.rules.table import PERCENT_MAX
 
 _NAMES_SHOWN_MAX: Final = 10
 _RESTARTS: Final = "RESTART_PROCESS or RESTART_APPLICATION"
@@ -44,14 +42,11 @@ class Reason(StrEnum):
     SINGLE_HOST = "single_host"
     QUORUM = "quorum"
     SINGLE_DIRECTOR = "single_director"
-    LOADING = "loading"
     ONE_PER_HOST = "one_per_host"
     ONE_ALLOWED_HOST = "one_allowed_host"
     LOCAL = "local"
     CONTINUE = "continue"
     STOP_APPLICATION = "stop_application"
-    STOPPED_WITH_ANOTHER = "stopped_with_another"
-    NEEDS_ANOTHER = "needs_another"
     AUTOSTART = "autostart"
 
 
@@ -101,9 +96,8 @@ def failover_gaps(
         option, cause = found
         note = problem_at(reading, SECTION, option, cause.describe(services), cause.fix)
         gaps.append(FailoverGap(tuple(services), cause.reason, note))
-    capacity = _Capacity(hosts or (), (load for each in applications for load in each.loads()))
     for application in applications:
-        gaps += application.gaps(rules.file, capacity)
+        gaps += application.gaps(rules.file)
     return gaps
 
 
@@ -133,46 +127,6 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
         )
         return option, cause
     return None
-
-
-class _Capacity:
-    """Estimates whether, after a host fails, the remaining hosts may lack capacity for a program.
-
-    Args:
-        loads: for every managed program, its rule and its allowed hosts (None for all hosts).
-    """
-
-    def __init__(
-        self, hosts: Sequence[str], loads: Iterable[tuple[ProcessRule, frozenset[str] | None]]
-    ) -> None:
-        self._hosts = frozenset(hosts)
-        self._loads = [(rule, self._resolve(allowed)) for rule, allowed in loads]
-        self._worst: dict[frozenset[str], int] = {}
-
-    def may_be_full(self, rule: ProcessRule, allowed: frozenset[str] | None) -> bool:
-        hosts = self._resolve(allowed)
-        if not rule.expected_loading or len(hosts) < 2:
-            return False
-        if hosts not in self._worst:
-            self._worst[hosts] = self._worst_loading(hosts)
-        others = self._worst[hosts] - rule.expected_loading
-        return others > (PERCENT_MAX - rule.expected_loading) * (len(hosts) - 1)
-
-    def _resolve(self, allowed: frozenset[str] | None) -> frozenset[str]:
-        return self._hosts if allowed is None else allowed
-
-    def _worst_loading(self, hosts: frozenset[str]) -> int:
-        """Return the worst-case total load of `hosts`, in percent, after one of them fails."""
-        movable = 0
-        fixed = dict.fromkeys(hosts, 0)
-        for rule, allowed in self._loads:
-            shared = hosts & allowed if rule.expected_loading else frozenset()
-            if rule.single and len(shared) > 1:
-                movable += rule.expected_loading
-            else:
-                for host in shared:
-                    fixed[host] += rule.expected_loading
-        return movable + sum(fixed.values()) - min(fixed.values())
 
 
 class _Application:
@@ -207,15 +161,11 @@ class _Application:
         self._rules = {name: rules.process(group, name) for name in names}
         self.services = {name: rule for name, rule in self._rules.items() if not rule.wait_exit}
 
-    def loads(self) -> list[tuple[ProcessRule, frozenset[str] | None]]:
-        """Return the rule and the allowed hosts of each program that is meant to keep running."""
-        return [(rule, self._allowed_hosts(name)) for name, rule in self.services.items()]
-
-    def gaps(self, file: str, capacity: _Capacity) -> Iterator[FailoverGap]:
+    def gaps(self, file: str) -> Iterator[FailoverGap]:
         """Yield the programs that would not fail over, grouped by reason."""
         by_cause: dict[_Cause, list[str]] = {}
         for name in self.services:
-            for cause in self._causes(name, capacity):
+            for cause in self._causes(name):
                 by_cause.setdefault(cause, []).append(name)
         for cause, names in by_cause.items():
             namespecs = tuple(f"{self.name}:{name}" for name in names)
@@ -225,7 +175,7 @@ class _Application:
             )
             yield FailoverGap(namespecs, cause.reason, note)
 
-    def _causes(self, name: str, capacity: _Capacity) -> Iterator[_Cause]:
+    def _causes(self, name: str) -> Iterator[_Cause]:
         rule = self._rules[name]
         if not rule.single:
             problem = (
@@ -236,17 +186,13 @@ class _Application:
             yield _Cause(Reason.ONE_PER_HOST, problem, fix)
             return
         own = [*self._own_causes(name)]
-        yield from own or self._causes_in_other_programs(name)
-        if not own and capacity.may_be_full(rule, self._allowed_hosts(name)):
+        yield from own
+        if self._has_autostart and not own:
             problem = (
-                "other programs can fill the remaining allowed hosts, so that none has room for "
-                f"this program (expected_loading {rule.expected_loading}%)"
+                f"{self.name} has a program with autostart = true: every host starts its own copy, "
+                "and Supvisors treats the extra copies as a conflict, not as standbys"
             )
-            fix = (
-                "Allow more hosts, lower the expected_loading values, or keep other programs off "
-                "those hosts"
-            )
-            yield _Cause(Reason.LOADING, problem, fix, is_certain=False)
+            yield _Cause(Reason.AUTOSTART, problem, "Set autostart = false", is_certain=False)
 
     def _own_causes(self, name: str) -> Iterator[_Cause]:
         rule = self._rules[name]
@@ -264,41 +210,10 @@ class _Application:
             problem = "running_failure_strategy is CONTINUE (the default), which restarts nothing"
             if (strategy := rule.running_failure_strategy) is not RunningFailureStrategy.CONTINUE:
                 problem = f"running_failure_strategy is {strategy}, which acts only on a crash"
-            restarts = self._lost_with(name, RunningFailureStrategy.RESTART_APPLICATION)
-            if restarts:
-                problem += (
-                    f", unless {restarts} is lost too, in which case the whole application restarts"
-                )
-            yield _Cause(Reason.CONTINUE, problem, f"Set it to {_RESTARTS}", not restarts)
+            yield _Cause(Reason.CONTINUE, problem, f"Set it to {_RESTARTS}")
         if rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION:
             problem = "running_failure_strategy is STOP_APPLICATION, which stops the application"
             yield _Cause(Reason.STOP_APPLICATION, problem, f"Set it to {_RESTARTS}")
-
-    def _causes_in_other_programs(self, name: str) -> Iterator[_Cause]:
-        if stops := self._lost_with(name, RunningFailureStrategy.STOP_APPLICATION):
-            problem = f"losing {stops} stops the whole application (STOP_APPLICATION)"
-            fix = f"Set the running_failure_strategy of {stops} to {_RESTARTS}"
-            yield _Cause(Reason.STOPPED_WITH_ANOTHER, problem, fix, is_certain=False)
-        restarts_all = any(
-            rule.running_failure_strategy is RunningFailureStrategy.RESTART_APPLICATION
-            for rule in self.services.values()
-        )
-        for other in self._rules:
-            # An application that is lost as a whole repeats its init jobs with any strategy.
-            is_repeated = restarts_all or self._rules[other].wait_exit
-            if is_repeated and self._is_pinned(other) and self._is_blocked_by(name, other):
-                problem = (
-                    f"restarting the application needs the required program {other}, which can "
-                    "run on only one host"
-                )
-                fix = f"List at least two hosts in the <addresses> element of {other}"
-                yield _Cause(Reason.NEEDS_ANOTHER, problem, fix, is_certain=False)
-        if self._has_autostart:
-            problem = (
-                f"{self.name} has a program with autostart = true: every host starts its own copy, "
-                "and Supvisors treats the extra copies as a conflict, not as standbys"
-            )
-            yield _Cause(Reason.AUTOSTART, problem, "Set autostart = false", is_certain=False)
 
     def _allowed_hosts(self, name: str) -> frozenset[str] | None:
         """Return the hosts on which a process may run, or None if that is any host or unknown."""
@@ -312,24 +227,3 @@ class _Application:
     def _is_pinned(self, name: str) -> bool:
         allowed = self._allowed_hosts(name)
         return self._rules[name].is_by_index or (allowed is not None and len(allowed) < 2)
-
-    def _lost_with(self, name: str, strategy: RunningFailureStrategy) -> str:
-        """Return a program that could be lost together with `name` when a host fails, or ''.
-
-        Only single-copy programs whose `running_failure_strategy` is `strategy` are considered.
-        """
-        own = self._allowed_hosts(name)
-        for other, rule in self.services.items():
-            theirs = self._allowed_hosts(other)
-            can_share = own is None or theirs is None or not own.isdisjoint(theirs)
-            if rule.single and rule.running_failure_strategy is strategy and can_share:
-                return other
-        return ""
-
-    def _is_blocked_by(self, name: str, other: str) -> bool:
-        """Return whether a failed start of `other` aborts the application's start before `name`."""
-        rule = self._rules[other]
-        own_sequence = self._rules[name].start_sequence
-        if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:
-            return False
-        return own_sequence > rule.start_sequence

@@ -27,7 +27,8 @@ _HEAD: Final = """\
     3. Add an <application> element below, or remove the comment markers around one.
     4. Run 'supvisors rules apply' and confirm the changes. Then run 'supvisors start NAME'.
 
-  'supvisors check' lists the programs named here that would not fail over, and why.
+  'supvisors check' lists the programs whose rules prevent a failover, and
+  'supvisors what-if loss HOST' shows what the loss of a host would do.
 -->
 <root>
 
