@@ -30,6 +30,7 @@ from supvisors.cli.setup.owner import Owner
 from supvisors.client.conf_file import search_paths
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
 from supvisors.runtime.pid_table import boot_ns, start_time
+from supvisors.runtime.process_tree import all_pids
 
 if TYPE_CHECKING:
     from supvisors.cli.setup.supervisor_conf import ParsedConf
@@ -108,7 +109,7 @@ def find_interpreter(reading: ParsedConf) -> Interpreter:
 def running_with(file: str, users: Container[int]) -> list[Interpreter]:
     """Return the supervisords of `users` that run `file`, if we can read their environment."""
     found = {}
-    for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
+    for pid in all_pids():
         with suppress(OSError, UnknownInterpreterError):
             if _supervisord_arguments(pid) is None:
                 continue
@@ -199,7 +200,7 @@ def _candidate_pids(reading: ParsedConf) -> Iterator[int]:
         yield reading.daemon.pid
     # The pid file may have been edited, and a daemon's socket names the parent that has exited.
     # Any user can name this file in a command line, so only those who control it are considered.
-    for pid in sorted(int(name) for name in os.listdir("/proc") if name.isdigit()):
+    for pid in sorted(all_pids()):
         with suppress(OSError):
             file = _configuration_in(_supervisord_arguments(pid) or [])
             is_same = file and os.path.samefile(Path(f"/proc/{pid}/cwd", file), reading.file)
