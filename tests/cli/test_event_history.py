@@ -23,11 +23,11 @@ __all__ = ["make_agent"]
 
 RUNNING = ProcessState.RUNNING
 STOPPED = ProcessState.STOPPED
-MakeSite = Callable[..., AgentPublisher]
+MakeAgent = Callable[..., AgentPublisher]
 
 
 @pytest.fixture
-def agent(make_agent: MakeSite) -> AgentPublisher:
+def agent(make_agent: MakeAgent) -> AgentPublisher:
     agent = make_agent()
     agent.change(RUNNING)
     agent.change(STOPPED)
@@ -122,14 +122,14 @@ def test_lost_events_are_reported_in_the_live_stream(agent: AgentPublisher) -> N
         process.communicate(timeout=TIMEOUT_S)
 
 
-def test_since_reports_lost_events_when_there_is_no_journal(make_agent: MakeSite) -> None:
+def test_since_reports_lost_events_when_there_is_no_journal(make_agent: MakeAgent) -> None:
     agent = make_agent(journal=False)
     done = run("events", "--since", "2h", "--port", str(agent.port))
     assert (done.returncode, done.stdout) == (0, "")
     assert "lost" in done.stderr
 
 
-def test_since_fails_when_nothing_listens_on_the_port(make_agent: MakeSite) -> None:
+def test_since_fails_when_nothing_listens_on_the_port(make_agent: MakeAgent) -> None:
     agent = make_agent()
     agent.stop()
     done = run("events", "--since", "2h", "--seconds", "0.2", "--port", str(agent.port))

@@ -22,32 +22,63 @@ from typing import Any
 import pytest
 
 from supvisors.cli.remote.reachability import HINT_DELAY_S
+from supvisors.domain.model import Body, ProcessEvent
 from supvisors.publisher import HOST, port
+from supvisors.publisher.request_queue import PendingRequest
 from supvisors.wire import HEADERS, body_as_dict
+from supvisors.wire.requests import TOPICS, SnapshotRequest
 from tests.cli.harness import BASE, TIMEOUT_S, check_one_line, run, start, write
-from tests.client.harness import BODIES, Publisher
+from tests.client.agent_publisher import AgentPublisher
+from tests.client.harness import BODIES
+from tests.ports import free_port
 from tests.publisher.harness import PublisherHarness, publisher_harness
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
 
+class Publisher(AgentPublisher):
+    """Numbers the events that it publishes, and exposes the state of its client."""
+
+    def start(self) -> None:
+        super().start()
+        self.has_sent_snapshot = threading.Event()
+        send = self._events._publisher._send_snapshot
+
+        def send_snapshot(pending: PendingRequest, request: SnapshotRequest) -> None:
+            send(pending, request)
+            self.has_sent_snapshot.set()
+
+        self._events._publisher._send_snapshot = send_snapshot  # type: ignore[method-assign]
+
+    def emit(self, body: Body) -> None:
+        is_event = isinstance(body, ProcessEvent)
+        self._number += is_event
+        self.publish(body, ("alpha", "b1", self._number) if is_event else None)
+
+    def send(self, *frames: bytes) -> None:
+        self._call(lambda: self._events._publisher.ports[0].send(frames))
+
+    def topics(self) -> set[str]:
+        """Return the headers to which a client has subscribed."""
+        return {each for each in HEADERS if self._events._publisher.ports[0].wants(TOPICS[each])}
+
+
 @pytest.fixture
-def publisher() -> Iterator[Publisher]:
-    publisher = Publisher()
+def publisher(tmp_path: Path) -> Iterator[Publisher]:
+    publisher = Publisher(free_port(), tmp_path)
     yield publisher
-    publisher.close()
+    publisher.stop()
 
 
 @contextmanager
 def listening(
-    publisher: Publisher, *args: str, subscriptions: int = len(HEADERS), stdout: int | None = None
+    publisher: Publisher, *args: str, stdout: int | None = None
 ) -> Iterator[subprocess.Popen[Any]]:
     """Run `supvisors events` and wait until it has subscribed. Kill it afterwards if necessary."""
     port = ["--port", str(publisher.port)] if "-c" not in args else []
     process = start("events", *args, *port, stdout=subprocess.PIPE if stdout is None else stdout)
     try:
-        for _ in range(subscriptions):
-            publisher.next_subscription()
+        assert publisher.has_sent_snapshot.wait(TIMEOUT_S)
         yield process
     finally:
         if process.poll() is None:
@@ -64,7 +95,7 @@ def wait_for_exit(process: subprocess.Popen[Any]) -> tuple[list[str], str]:
 
 def publish_all(publisher: Publisher) -> None:
     for body in BODIES.values():
-        publisher.publish(body)
+        publisher.emit(body)
 
 
 def test_json_output_has_one_object_per_line(publisher: Publisher) -> None:
@@ -84,14 +115,14 @@ def test_each_line_is_flushed_immediately(publisher: Publisher) -> None:
     with listening(publisher, "--json") as process:
         assert process.stdout is not None
         for header, body in BODIES.items():
-            publisher.publish(body)
+            publisher.emit(body)
             assert json.loads(process.stdout.readline())["header"] == header
 
 
 def test_json_is_utf_8_in_every_locale(publisher: Publisher, monkeypatch: Any) -> None:
     monkeypatch.setenv("PYTHONIOENCODING", "ascii")
-    with listening(publisher, "process", "--json", "--count", "1", subscriptions=1) as process:
-        publisher.publish(BODIES["process"])
+    with listening(publisher, "process", "--json", "--count", "1") as process:
+        publisher.emit(BODIES["process"])
         stdout, _ = process.communicate(timeout=TIMEOUT_S)
     assert "bêta" in stdout
 
@@ -100,8 +131,8 @@ def test_text_output_escapes_characters_that_the_locale_cannot_encode(
     publisher: Publisher, monkeypatch: Any
 ) -> None:
     monkeypatch.setenv("PYTHONIOENCODING", "ascii")
-    with listening(publisher, "process", "--count", "1", subscriptions=1) as process:
-        publisher.publish(BODIES["process"])
+    with listening(publisher, "process", "--count", "1") as process:
+        publisher.emit(BODIES["process"])
         lines, _ = wait_for_exit(process)
     assert lines[0].endswith(r"RUNNING   on alpha, b\xeata")
 
@@ -124,10 +155,8 @@ def test_output_to_a_terminal_is_coloured(publisher: Publisher, monkeypatch: Any
     monkeypatch.delenv("NO_COLOR", raising=False)
     ours, theirs = pty.openpty()
     try:
-        with listening(
-            publisher, "event", "--count", "1", subscriptions=1, stdout=theirs
-        ) as process:
-            publisher.publish(BODIES["event"])
+        with listening(publisher, "event", "--count", "1", stdout=theirs) as process:
+            publisher.emit(BODIES["event"])
             ended_at = time.monotonic() + TIMEOUT_S
             shown = b""
             while b"pid 42" not in shown and time.monotonic() < ended_at:
@@ -145,8 +174,8 @@ def test_only_the_requested_header_is_subscribed_and_shown(
 ) -> None:
     process = start("events", header, "--json", "--count", "1", "--port", str(publisher.port))
     try:
-        assert publisher.next_subscription() == b"\x01" + header.encode()
-        publisher.send(header.encode() + b"es", b"{}")
+        assert publisher.has_sent_snapshot.wait(TIMEOUT_S)
+        assert publisher.topics() == {header}
         publish_all(publisher)
         lines, stderr = wait_for_exit(process)
     finally:
@@ -158,7 +187,7 @@ def test_only_the_requested_header_is_subscribed_and_shown(
 
 def test_several_headers_can_be_requested(publisher: Publisher) -> None:
     wanted = ["process", "event"]
-    with listening(publisher, *wanted, "--json", "--count", "2", subscriptions=2) as process:
+    with listening(publisher, *wanted, "--json", "--count", "2") as process:
         publish_all(publisher)
         lines, _ = wait_for_exit(process)
     assert [json.loads(line)["header"] for line in lines] == wanted
@@ -166,28 +195,25 @@ def test_several_headers_can_be_requested(publisher: Publisher) -> None:
 
 def test_malformed_messages_are_counted_and_reported(publisher: Publisher) -> None:
     with listening(publisher, "--json", "--count", "1") as process:
-        publisher.send(b"event", b"{")
-        publisher.send(b"event", b"{}", b"third")
-        publisher.publish(BODIES["event"])
+        publisher.send(TOPICS["event"], b"{")
+        publisher.send(TOPICS["event"], b"{}", b"third")
+        publisher.emit(BODIES["event"])
         lines, stderr = wait_for_exit(process)
     assert len(lines) == 1
-    first, second = stderr.splitlines()
-    assert first.startswith("supvisors: skipped malformed message number 1: bad_json")
-    assert second.startswith("supvisors: skipped malformed message number 2: frame_count")
+    assert "malformed messages were skipped (2 so far)" in stderr
 
 
 def test_exits_after_the_time_given_by_seconds(publisher: Publisher) -> None:
     began = time.monotonic()
-    with listening(publisher, "--seconds", "0.5", subscriptions=0) as process:
-        lines, _ = wait_for_exit(process)
-    assert lines == []
+    done = run("events", "--port", str(publisher.port), "--seconds", "0.5")
+    assert (done.returncode, done.stdout) == (0, "")
     assert time.monotonic() - began >= 0.5
 
 
 @pytest.mark.parametrize("seconds", ["inf", "1e300"])
 def test_extreme_values_of_seconds_are_accepted(publisher: Publisher, seconds: str) -> None:
     with listening(publisher, "--seconds", seconds, "--count", "1") as process:
-        publisher.publish(BODIES["event"])
+        publisher.emit(BODIES["event"])
         assert len(wait_for_exit(process)[0]) == 1
 
 
@@ -222,7 +248,7 @@ def test_ctrl_c_exits_while_blocked_on_a_full_output_pipe(
     with listening(publisher, *form) as process:
         assert process.stdout is not None
         for _ in range(3000):  # more than a pipe holds, so that it waits in a write
-            publisher.publish(BODIES["event"])
+            publisher.emit(BODIES["event"])
         wait_until_full(process.stdout.fileno())
         process.send_signal(signal.SIGINT)
         assert process.wait(TIMEOUT_S) == 0
@@ -237,7 +263,7 @@ def test_exits_quietly_when_the_output_pipe_is_closed_while_idle(
     """Nothing is written after the pipe is closed, so the command must poll the pipe itself."""
     with listening(publisher, *form) as process:
         assert process.stdout is not None
-        publisher.publish(BODIES["event"])
+        publisher.emit(BODIES["event"])
         assert process.stdout.readline()
         process.stdout.close()
         assert process.wait(TIMEOUT_S) == 0
@@ -252,7 +278,7 @@ def test_exits_quietly_when_the_output_pipe_is_closed_during_a_write(
     with listening(publisher, *form) as process:
         assert process.stdout is not None
         for _ in range(3000):  # more than a pipe holds, so that it waits in a write
-            publisher.publish(BODIES["event"])
+            publisher.emit(BODIES["event"])
         wait_until_full(process.stdout.fileno())
         process.stdout.close()
         assert process.wait(TIMEOUT_S) == 0
@@ -276,7 +302,7 @@ def test_the_port_comes_from_the_configuration(publisher: Publisher, tmp_path: P
     conf = write(tmp_path, f"{BASE}[include]\nfiles = *.inc\n")
     write(tmp_path, f"[supvisors]\nevent_port = {publisher.port}\naddress_list = x\n", "a.inc")
     with listening(publisher, "-c", str(conf), "--count", "1") as process:
-        publisher.publish(BODIES["event"])
+        publisher.emit(BODIES["event"])
         assert len(wait_for_exit(process)[0]) == 1
 
 
@@ -298,9 +324,8 @@ def test_the_port_option_overrides_the_configuration(publisher: Publisher, tmp_p
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = none\n")
     process = start("events", "-c", conf, "--port", str(publisher.port), "--count", "1")
     try:
-        for _ in HEADERS:
-            publisher.next_subscription()
-        publisher.publish(BODIES["event"])
+        assert publisher.has_sent_snapshot.wait(TIMEOUT_S)
+        publisher.emit(BODIES["event"])
         assert len(wait_for_exit(process)[0]) == 1
     finally:
         process.kill()
@@ -359,8 +384,9 @@ def disconnect_before_subscribing(it: PublisherHarness, proxy: socket.socket) ->
 def test_reports_that_the_publisher_has_too_many_connections(
     monkeypatch: pytest.MonkeyPatch, is_let_in_first: bool
 ) -> None:
-    """This user holds all connection slots, so their newest connection is closed."""
+    """This user holds all connection slots, so their newest connection gets no snapshot."""
     monkeypatch.setattr(port, "CONNECTIONS_MAX", 3 + is_let_in_first)
+    monkeypatch.setattr("supvisors.publisher.publisher.Publisher._send_snapshot", lambda *_: None)
     with publisher_harness() as it, socket.create_server((HOST, 0)) as proxy:
         for _ in range(3):
             it.client(b"event")
@@ -376,27 +402,49 @@ def test_reports_that_the_publisher_has_too_many_connections(
         _, stderr_text = process.communicate()
     assert process.returncode == 1, stderr_text
     assert stderr_text.count("\n") == 1
-    assert (
-        f"127.0.0.1:{number} keeps closing the connection, because it already has too many"
-        in stderr_text
-    )
+    assert f"127.0.0.1:{number} " in stderr_text
+    assert "keeps closing the connection, because it already has too many" in stderr_text
 
 
-def test_reconnects_when_the_publisher_restarts() -> None:
-    first = Publisher()
-    with listening(first, "--json", "--count", "2") as process:
-        first.publish(BODIES["event"])
+def test_recovers_an_event_that_a_restarted_publisher_sent_before_the_reconnection(
+    publisher: Publisher,
+) -> None:
+    with listening(publisher, "--json", "--count", "2") as process:
+        publisher.emit(BODIES["event"])
         assert process.stdout is not None
         assert process.stdout.readline()
-        first.close()
-        second = Publisher(first.port)
-        try:
-            while second.next_subscription() != b"\x01event":
-                pass
-            second.publish(BODIES["event"])
-            assert len(wait_for_exit(process)[0]) == 1
-        finally:
-            second.close()
+        process.send_signal(signal.SIGSTOP)
+        publisher.stop()
+        publisher.start()
+        publisher.emit(BODIES["event"])
+        process.send_signal(signal.SIGCONT)
+        assert len(wait_for_exit(process)[0]) == 1
+
+
+def test_recovers_an_event_after_the_publisher_has_closed_the_connection(
+    publisher: Publisher,
+) -> None:
+    (served,) = publisher._events._publisher.ports
+    assert isinstance(served, port.Port)
+    with listening(publisher, "--json", "--count", "2") as process:
+        publisher.emit(BODIES["event"])
+        assert process.stdout is not None
+        assert process.stdout.readline()
+        process.send_signal(signal.SIGSTOP)
+        publisher._call(lambda: served._disconnect(next(iter(served._connections.values()))))
+        publisher.emit(BODIES["event"])
+        process.send_signal(signal.SIGCONT)
+        assert len(wait_for_exit(process)[0]) == 1
+
+
+def test_writes_to_a_socket_that_is_shut_down_for_reading(publisher: Publisher) -> None:
+    """systemd connects the output of a service to journald in this way."""
+    ours, theirs = socket.socketpair()
+    theirs.shutdown(socket.SHUT_RD)
+    ours.settimeout(TIMEOUT_S)
+    with ours, theirs, listening(publisher, "--json", stdout=theirs.fileno()):
+        publisher.emit(BODIES["event"])
+        assert b"nginx" in ours.recv(4096)
 
 
 def test_the_host_option_selects_the_host_to_connect_to(publisher: Publisher) -> None:

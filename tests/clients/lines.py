@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -27,6 +28,7 @@ Frames = Sequence[bytes]
 
 #: A JSON escape of a character. Some clients escape control characters that JSON allows unescaped.
 _ESCAPES: Final = re.compile(r"(?<!\\)((?:\\\\)*)\\u([0-9a-f]{4})")
+_SURROGATE_PAIR: Final = re.compile(r"\\ud[89ab]\w\w\\ud[c-f]\w\w")
 #: The time for a program to start and connect. A JVM starts slowly on a busy machine.
 START_TIMEOUT_S: Final = 120.0
 #: The process names of two marker events: one shows that a client has connected, and the other that
@@ -46,6 +48,12 @@ class Program:
 
     name: str
     command: tuple[str, ...]
+
+
+#: `supvisors events` needs dialect 2, so this example represents Python in tests of dialect 1.
+PYTHON_EXAMPLE: Final = Program(
+    "python", (sys.executable, str(Path(__file__).parents[2] / "examples" / "print_events.py"))
+)
 
 
 def vectors() -> list[Frames]:
@@ -167,7 +175,8 @@ def _send_mark(socket: zmq.Socket[bytes], name: str) -> None:
 def _lines(path: Path) -> list[str]:
     # not splitlines: names may hold U+2028, which JSON does not escape
     # the last piece is empty, or a line that is not whole yet
-    lines = _ESCAPES.sub(_unescaped, path.read_text("utf-8")).split("\n")[:-1]
+    text = _SURROGATE_PAIR.sub(lambda pair: json.loads(f'"{pair[0]}"'), path.read_text("utf-8"))
+    lines = _ESCAPES.sub(_unescaped, text).split("\n")[:-1]
     return [line for line in lines if PROBE not in line and END not in line]
 
 

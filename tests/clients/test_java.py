@@ -8,7 +8,6 @@ from __future__ import annotations
 import functools
 import re
 import subprocess
-import sys
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,7 +18,7 @@ from supvisors import __version__
 from tests.client.harness import BODIES, Publisher
 from tests.client.program import running
 from tests.clients.builds import build_lock, run
-from tests.clients.lines import Program, differences, expected, play, vectors
+from tests.clients.lines import PYTHON_EXAMPLE, Program, differences, expected, play, vectors
 from tests.wire.vectors import VALID
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]
@@ -157,11 +156,11 @@ def test_documented_java_examples_compile(tmp_path: Path, number: int) -> None:
     compiled(blocks()[number], 65002, tmp_path, str(jar()))
 
 
-def test_java_output_matches_supvisors_events(tmp_path: Path, class_path: str) -> None:
-    """All vectors, malformed ones too, to Java and to our own command at once."""
+def test_java_output_matches_python(tmp_path: Path, class_path: str) -> None:
+    """All vectors, malformed ones too, to Java and to Python at once."""
     programs = [
         Program("java", ("java", "-cp", class_path, PRINT_EVENTS)),
-        Program("supvisors", (sys.executable, "-m", "supvisors.cli", "events", "--json", "--port")),
+        PYTHON_EXAMPLE,
     ]
     messages = vectors()
     wanted = expected(messages)

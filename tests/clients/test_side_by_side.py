@@ -15,7 +15,16 @@ from typing import Final
 import pytest
 
 from tests.clients.builds import build_release
-from tests.clients.lines import Program, differences, expected, listening, play, recorded, vectors
+from tests.clients.lines import (
+    PYTHON_EXAMPLE,
+    Program,
+    differences,
+    expected,
+    listening,
+    play,
+    recorded,
+    vectors,
+)
 from tests.clients.test_java import PRINT_EVENTS, jar
 from tests.live.harness import LiveHost, wait_for
 
@@ -39,14 +48,17 @@ def test_all_clients_print_the_same_lines_for_the_vectors(
     programs: Sequence[Program], tmp_path: Path
 ) -> None:
     messages = vectors()
-    assert differences(play(messages, programs, tmp_path), expected(messages)) == ""
+    assert (
+        differences(play(messages, [PYTHON_EXAMPLE, *programs[1:]], tmp_path), expected(messages))
+        == ""
+    )
 
 
 def test_all_clients_reproduce_a_recording(programs: Sequence[Program], tmp_path: Path) -> None:
     messages = recorded(RECORDING)
     wanted = RECORDING.read_text("utf-8").splitlines()
     assert expected(messages) == wanted
-    assert differences(play(messages, programs, tmp_path), wanted) == ""
+    assert differences(play(messages, [PYTHON_EXAMPLE, *programs[1:]], tmp_path), wanted) == ""
 
 
 def starts(lines: Sequence[str], pid: int) -> list[int]:

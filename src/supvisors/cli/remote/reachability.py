@@ -58,20 +58,25 @@ class EventPortProbe:
         self._thread: threading.Thread | None = None
         self._diagnosis = ""
 
-    def report_disconnects(self) -> None:
-        """Report that the publisher repeatedly closes the connection after accepting it."""
-        host, port, _ = self._target
-        self._diagnosis = f"{_format_endpoint(host, port)} {_TOO_MANY_CONNECTIONS}"
-        print_notice(self._diagnosis)
+    def diagnose(self, *, is_overdue: bool = True) -> None:
+        """Start the diagnosis in a thread, which prints the result as soon as it has one.
 
-    def diagnose(self) -> None:
-        """Start the diagnosis in a thread, which prints the result as soon as it has one."""
+        Args:
+            is_overdue: the command has waited for so long that even a working port is a problem.
+        """
         # A daemon thread, so that a slow DNS lookup cannot delay the exit.
-        self._thread = threading.Thread(target=self._diagnose, name="diagnose", daemon=True)
+        self._thread = threading.Thread(
+            target=self._diagnose, args=(is_overdue,), name="diagnose", daemon=True
+        )
         self._thread.start()
 
-    def _diagnose(self) -> None:
+    def _diagnose(self, is_overdue: bool) -> None:
         self._diagnosis = why_unreachable(*self._target)
+        if is_overdue and not self._diagnosis:
+            self._diagnosis = (
+                f"{_format_endpoint(*self._target[:2])} has not sent the state of the cluster yet. "
+                f"Either its agent is waiting for other hosts, or it {_TOO_MANY_CONNECTIONS}"
+            )
         if self._diagnosis and not self.is_reachable:
             print_notice(self._diagnosis)
 
@@ -85,7 +90,7 @@ class EventPortProbe:
             return SUCCESS
         if not (was_interrupted or self._diagnosis):
             if self._thread is None:
-                self.diagnose()
+                self.diagnose(is_overdue=False)
             assert self._thread is not None
             self._thread.join(DIAGNOSIS_TIMEOUT_S)
             if self._thread.is_alive():

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import re
+import select
 import signal
-import stat
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import datetime, timedelta
@@ -109,13 +108,12 @@ async def _run_interruptibly(
     """Run `work`, and return whether a signal or a closed output pipe interrupted it."""
     loop = asyncio.get_running_loop()
     task = asyncio.ensure_future(work())
-    stop_descriptors = [interrupt.fileno()]
-    stdout = sys.stdout.fileno()
-    kind = os.fstat(stdout).st_mode
-    if stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind):
-        stop_descriptors.append(stdout)  # detect a closed pipe even when nothing is written
-    for descriptor in stop_descriptors:
-        loop.add_reader(descriptor, task.cancel)
+    stops = select.epoll()
+    stops.register(interrupt, select.EPOLLIN)
+    with contextlib.suppress(PermissionError):  # a regular file cannot be polled
+        # Only errors count, because a working socket may be readable, as journald's always is.
+        stops.register(sys.stdout, select.EPOLLERR)
+    loop.add_reader(stops, task.cancel)
     try:
         async with asyncio.timeout(seconds):
             await task
@@ -126,5 +124,5 @@ async def _run_interruptibly(
     else:
         return False
     finally:
-        for descriptor in stop_descriptors:
-            loop.remove_reader(descriptor)
+        loop.remove_reader(stops)
+        stops.close()

@@ -1,17 +1,17 @@
-"""`supvisors events --since`: prints stored events and, with `--follow`, then live ones.
+"""Prints the stored and live events for `supvisors events`.
 
 Events are printed oldest first. Lost events are always reported.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+import asyncio
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from supvisors.cli.errors import print_notice
-from supvisors.cli.remote.reachability import EventPortProbe
-from supvisors.cli.show.missed import report_missed
+from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.streaming import open_stream, streaming
 from supvisors.client import Curve, Event, EventStream, Gap, Missed, Status, connect
 from supvisors.client.errors import CommandError
@@ -36,7 +36,7 @@ class EventQuery:
     port: int
     curve: Curve | None
     headers: tuple[str, ...]
-    since: datetime | timedelta
+    since: datetime | timedelta | None
     application: list[str] | None
     process: list[str] | None
     address: list[str] | None
@@ -45,24 +45,36 @@ class EventQuery:
     seconds: float | None
 
 
-def show_history(query: EventQuery, emit: Emit) -> int:
-    """Show the process events since a time, oldest first; return the exit status."""
+def show_events(query: EventQuery, emit: Emit) -> int:
+    """Show the events, oldest first; return the exit status."""
     probe = EventPortProbe(query.host, query.port, query.curve)
 
     async def show() -> None:
         async with open_stream(_connected(query), probe) as stream:
-            shown = 0
-            async for notification in _notifications(stream, follow=query.follow):
-                shown += _show(notification, emit)
-                if shown == query.count:
-                    return
+            await _print_stream(stream, query, emit)
 
     try:
         return streaming(show, query.seconds, probe)
     except ValueError as error:
         raise CommandError(
-            f"cannot subscribe to {query.host}: {error}", "check --host and the keys"
+            f"cannot subscribe to {query.host}:{query.port}: {error}", "correct --host or the keys"
         ) from error
+
+
+async def _print_stream(stream: EventStream, query: EventQuery, emit: Emit) -> None:
+    silence = f"connected to {query.host}:{query.port}; no matching event has arrived yet"
+    notice = asyncio.get_running_loop().call_later(HINT_DELAY_S, print_notice, silence)
+    shown = 0
+    malformed = 0
+    async for notification in stream if query.follow else stream.history():
+        notice.cancel()
+        if stream.refused > malformed:
+            malformed = stream.refused
+            print_notice(f"malformed messages were skipped ({malformed} so far)")
+        shown += _show(notification, emit)
+        if shown == query.count:
+            return
+        await asyncio.sleep(0)  # a flood of events must not delay Ctrl-C or --seconds
 
 
 def _connected(query: EventQuery) -> EventStream:
@@ -78,11 +90,6 @@ def _connected(query: EventQuery) -> EventStream:
     )
 
 
-async def _notifications(stream: EventStream, *, follow: bool) -> AsyncIterator[StreamEvent]:
-    async for notification in stream if follow else stream.history():
-        yield notification
-
-
 def _show(notification: StreamEvent, emit: Emit) -> int:
     """Print a notification, and return the number of events printed (0 or 1)."""
     match notification:
@@ -92,8 +99,10 @@ def _show(notification: StreamEvent, emit: Emit) -> int:
             )
         case Gap(header, first, last):
             print_notice(f"'{header}' messages {first} to {last} were lost")
-        case Missed():
-            report_missed(notification)
+        case Missed(address, _, first, last) if first == last:
+            print_notice(f"process event {first} from {address} was lost")
+        case Missed(address, _, first, last):
+            print_notice(f"process events {first} to {last} from {address} were lost")
         case Status() | Event():
             emit(notification)
             return 1
