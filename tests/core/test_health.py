@@ -500,7 +500,9 @@ def test_member_keeps_the_directors_status_and_adds_its_own_warnings() -> None:
     cluster = started(db=ELSEWHERE, web=OPTIONAL)
     lose("gamma")(cluster)
     relayed = {**agreed(cluster), "master": "alpha", "warnings": cluster.view("alpha").warnings}
-    found = with_member_warnings(relayed, [Notice("disk", "the disk is full", "free some space")])
+    found = relayed | with_member_warnings(
+        relayed, [Notice("disk", "the disk is full", "free some space")]
+    )
     assert levels(found) == ("Degraded", "Degraded")
     assert [each["cause"] for each in found["problems"]] == ["host_down", "other"]
 

@@ -15,7 +15,6 @@ from supvisors.core.explain.health import (
     group_problems,
     other_problems,
 )
-from supvisors.domain.model import HealthLevel
 from supvisors.domain.notice import Notice, by_id
 
 
@@ -31,23 +30,15 @@ def health_fields(view: ClusterView) -> AssessmentBody:
 
 
 def with_member_warnings(relayed: Mapping[str, Any], own: Iterable[Notice]) -> dict[str, Any]:
-    """Return the warnings and health fields of a director's result, plus a member's warnings.
-
-    A director of an older version sends no health status. The cluster is then not called Healthy,
-    its applications have no status, and each warning is a problem of its own.
-    """
+    """Return the warnings and problems of a director's result, plus a member's warnings."""
     known = relayed["warnings"]
     added = [each for each in dict.fromkeys(own) if str(each) not in known]
     warnings = (*known, *map(str, added))
-    is_older = not relayed.get("cluster_health")
-    assumed = HealthLevel.DEGRADED if relayed["master"] else HealthLevel.DOWN
     problems = islice(other_problems(added, "member"), PROBLEMS_MAX)
     return {
         "warnings": warnings,
         "warning_details": [*relayed["warning_details"], *_details(added)],
-        "cluster_health": assumed.value if is_older else relayed["cluster_health"],
-        "application_health": relayed.get("application_health", {}),
-        "problems": [*relayed.get("problems", ()), *map(_problem_body, problems)],
+        "problems": [*relayed["problems"], *map(_problem_body, problems)],
     }
 
 

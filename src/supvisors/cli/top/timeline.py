@@ -64,7 +64,7 @@ class Timeline:
         """Add polled cluster events, such as elections, except repeats of the previous poll."""
         for entry in batch:
             if tuple(entry.values()) not in self._last_batch:
-                is_problem = entry.get("failure", False)  # older agents do not send this key
+                is_problem = entry["failure"]
                 name = entry["who"] or "Supvisors"
                 what = (entry["what"], BAD if is_problem else "")
                 self._others.append(
