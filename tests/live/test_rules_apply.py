@@ -248,9 +248,6 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         assert str(tmp_path / "beta" / "rules_") not in warnings(hosts, "beta")
         assert f"{tmp_path / 'alpha'}/rules_b.xml is not in use" not in warnings(hosts, "alpha")
 
-        assert "beta: applied" in hosts.by_name["alpha"].ctl("sreload_rules")
-        assert "is empty" in hosts.by_name["alpha"].ctl("sapply_rules", os.devnull)
-
         # The stored rules do not depend on the files.
         for file in (tmp_path / "beta").glob("rules_*.xml"):
             file.unlink()
@@ -264,6 +261,14 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         done = run(hosts, "beta", "rules", "apply", "--yes", *files)
         assert f"~ program {RADIO}: expected_loading 2 -> 3" in done.stdout, done.stderr
         assert loading(hosts, "alpha") == 3
+
+
+def test_supervisorctl_applies_the_configured_file_but_no_empty_file(tmp_path: Path) -> None:
+    (tmp_path / "rules.xml").write_text("<root/>")
+    with cluster(tmp_path, names=("alpha",), options=f"rules_file = {tmp_path}/rules.xml") as hosts:
+        hosts.start()
+        assert "alpha: applied" in hosts.by_name["alpha"].ctl("sreload_rules")
+        assert "is empty" in hosts.by_name["alpha"].ctl("sapply_rules", os.devnull)
 
 
 def test_a_pair_keeps_its_latest_changes_if_the_outdated_host_boots_first(tmp_path: Path) -> None:
