@@ -124,7 +124,8 @@ ALLOWED = {
         "zmq",
     ),
     "agent.handlers": _allow(
-        "agent.dump api base.unknown_names core journal domain rules.checks rules.table wire",
+        "agent.dump api base.removed base.unknown_names "
+        "core journal domain rules.checks rules.table wire",
         "msgspec",
     ),
     "plugin": _allow("api.roles api.table domain.notice domain.runs base runtime", "supervisor"),

@@ -65,6 +65,8 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "level": ("debug", 30),
     "user": ("alice",),
     "at_a_time": (1, 2),
+    "rolling": (0, 0, 1, 2),
+    "here": (False, False, True),
     "seconds": (60,),
     "wait": (True, False),
 }

@@ -76,6 +76,8 @@ def test_status_queries_return_the_state_of_a_single_host(shared: LiveHost) -> N
     status = rpc.get_status()
     assert status.pop("warnings") == []
     assert status.pop("problems") == []
+    assert status.pop("warning_details") == []
+    assert status.pop("application_copies")["station"] == {"running": 1}
     assert status.pop("cluster_health") == "Healthy"
     assert status.pop("application_health") == dict.fromkeys(names, "Healthy")
     assert status.pop("now_ms") > 1.6e12
@@ -101,7 +103,7 @@ def test_status_queries_return_the_state_of_a_single_host(shared: LiveHost) -> N
 @pytest.mark.parametrize(
     ("call", "fault", "words"),
     [
-        (("get_process_info", "station:nobody"), "BAD_NAME", "station:camera"),
+        (("get_process_info", "station:nobody"), "BAD_NAME", "station:radio"),
         (("get_process_info", "nobody:*"), "BAD_NAME", "nobody"),
         (("get_application_info", "nobody"), "BAD_NAME", "station"),
         (("get_address_info", "nobody"), "BAD_NAME", "alpha"),
