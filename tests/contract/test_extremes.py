@@ -82,6 +82,8 @@ from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.storage.table_format import encode_message
 from tests.contract.member import BOOT, NAME, Member
 
+pytestmark = pytest.mark.slow
+
 EXTREMES: Final = (-NUMBER_MAX - 1, 0, 2**31, 2**53 - 1, NUMBER_MAX)
 #: A field of a message: the names of its class and of itself.
 Field = tuple[str, str]

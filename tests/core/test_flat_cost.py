@@ -20,6 +20,8 @@ from supvisors.core.protocol.outputs import Output
 from supvisors.core.reconciler.observe import observe
 from tests.core.large import PROCESSES, LargeCluster
 
+pytestmark = pytest.mark.slow
+
 #: How many steps of each kind are traced. Tracing is slow.
 SAMPLES = 9
 

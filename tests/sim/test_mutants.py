@@ -23,6 +23,8 @@ from tests.sim.runs import run_seed, run_world
 from tests.sim.scenarios import SCENARIOS, Scenario
 from tests.sim.workload import Program
 
+pytestmark = pytest.mark.slow
+
 TOPOLOGIES: Final = ("mesh", "star", "nats")
 
 
@@ -289,7 +291,6 @@ def first_rejection(mutant: Mutant) -> tuple[str, int] | None:
     return None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", MUTANTS)
 def test_deliberately_broken_core_fails_a_random_simulation_that_the_real_core_passes(
     name: str,

@@ -14,6 +14,8 @@ from tests.sim.host import Agent, Host
 from tests.sim.runs import WORLDS, run_world
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 PAUSE_S: Final = 4.0
 #: How soon after a command the master exits: before the commit, or when some hosts have the rules.
 DEATH_S: Final = 0.4
