@@ -21,6 +21,7 @@ from supvisors.agent.handlers import (
     Computation,
     Deferred,
     Immediate,
+    Verified,
     perform,
 )
 from supvisors.agent.tap_frames import CallFrame, decode_command
@@ -189,6 +190,7 @@ class XmlRpc(FuzzTarget):
         try:
             result = perform(context, call.method, params)
             result = result.work() if isinstance(result, Computation) else result
+            result = result.request() if isinstance(result, Verified) else result
         except CommandRejectedError as refused:
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"
