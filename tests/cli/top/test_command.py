@@ -13,7 +13,8 @@ from xmlrpc.client import ServerProxy
 
 import pytest
 
-from supvisors.cli.remote.server import call_rpc, find_server
+from supvisors.cli.remote.server import find_server
+from supvisors.client.supervisord import AgentClient
 from supvisors.keys import KeyKind, KeyStore
 from tests.cli.harness import check_one_line, run
 from tests.cli.top.harness import USER, terminal
@@ -59,13 +60,13 @@ def test_the_caller_name_is_accepted_only_on_the_unix_socket_and_if_valid(
     host: LiveHost, inet_port: int
 ) -> None:
     unix = find_server(str(host.conf))
-    call_rpc(replace(unix, caller="bob"), "start_process", "", "radio:radio")
+    AgentClient(replace(unix, caller="bob"), print).start_process("radio:radio")
     host.wait_executed()
-    call_rpc(replace(unix, caller="mallory): x"), "restart_process", "", "radio:radio")
+    AgentClient(replace(unix, caller="mallory): x"), print).restart_process("radio:radio")
     host.wait_executed()
     with ServerProxy(f"http://u:p@127.0.0.1:{inet_port}", headers=[("From", "mallory")]) as inet:
         inet.supvisors.stop_process("radio:radio")
-    history = str(call_rpc(unix, "get_history", 3600))
+    history = str(AgentClient(unix, print).get_history(3600))
     assert ("(bob)" in history, "mallory" in history) == (True, False)
 
 

@@ -26,32 +26,6 @@ def connect(conf: str | None) -> AgentClient:
     return AgentClient(find_server(conf), print_error)
 
 
-def call(conf: str | None, method: str, *params: object) -> Any:
-    """Find the supervisord of a configuration file, call a method, and return its result.
-
-    Raises:
-        CommandError: the server cannot be found, does not respond, or returns a fault.
-    """
-    return call_rpc(find_server(conf), method, *params)
-
-
-def call_rpc(
-    server: Server,
-    method: str,
-    *params: object,
-    timeout_s: float = ANSWER_TIMEOUT_S,
-    warn: Callable[[str], None] = print_error,
-) -> Any:
-    """Call an XML-RPC method of a supervisord or its agent, and return the result.
-
-    Warnings are printed on standard error, unless `warn` is given.
-
-    Raises:
-        CommandError: the call failed or timed out.
-    """
-    return supervisord.call(server, method, *params, timeout_s=timeout_s, warn=warn)
-
-
 def call_supervisor(
     server: Server, method: str, *params: object, timeout_s: float = ANSWER_TIMEOUT_S
 ) -> Any:
