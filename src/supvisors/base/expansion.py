@@ -17,10 +17,8 @@ _PERCENT: Final = re.compile(
     r"%(?:%|\((?P<name>[^()]+)\)[-+ #0]*[0-9]{0,3}(?:\.[0-9]{0,3})?[hlL]?[diouxXeEfFgGcrsa])?"
 )
 #: The start of Supervisor's dictionary of names. Its quotes may have been escaped or removed.
-_DICTIONARY: Final = re.compile(r"(?<!\$)\{\\?'?(?:here|ENV_[^\s:']+)\\?'?:.*", re.DOTALL)
-_KEY_VALUE_PAIRS: Final = re.compile(
-    r"(?<=key/value pairs) in value '.*?'(?= in section '|\Z)", re.DOTALL
-)
+_DICTIONARY: Final = r"(?s)(?<!\$)\{\\?'?(?:here|ENV_[^\s:']+)\\?'?:.*"
+_KEY_VALUE_PAIRS: Final = r"(?s)(?<=key/value pairs) in value '.*?'(?= in section '|\Z)"
 
 
 class ExpansionError(ValueError):
@@ -87,5 +85,5 @@ def without_environment(text: str) -> str:
     supervisord reads its own options at startup, where `strict_expansion` does not apply, so a
     command that it quotes may contain the environment. It also quotes an invalid `environment`.
     """
-    text = _KEY_VALUE_PAIRS.sub(" in the option environment", text)
-    return _DICTIONARY.sub("[environment omitted: write %% for % in supervisord.conf]", text)
+    text = re.sub(_KEY_VALUE_PAIRS, " in the option environment", text)
+    return re.sub(_DICTIONARY, "[environment omitted: write %% for % in supervisord.conf]", text)

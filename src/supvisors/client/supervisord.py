@@ -70,7 +70,7 @@ class Server:
         return f"serverurl in {self.file}" if self.file else "the URL"
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False, repr=False)
 class AgentClient(CommandMethods):
     """Calls the agent of a supervisord. Every method raises `CommandError` if the call fails.
 

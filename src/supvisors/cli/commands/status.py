@@ -25,7 +25,6 @@ from supvisors.cli.remote.names import FilterArgument, JsonOption, complete_addr
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
-from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -143,6 +142,10 @@ def status(
 
     def fetch_status() -> StatusBody:
         found = agent.get_status()
+        if not (names or address or failed):
+            return found
+        from supvisors.cli.show.selection import select
+
         return select(found, names or (), address or (), failed=failed)
 
     def draw(console: Console) -> None:
