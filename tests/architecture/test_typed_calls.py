@@ -7,7 +7,7 @@ from pathlib import Path
 
 from supvisors import cli
 
-UNTYPED = ("supervisord.call", "._call", "ServerProxy")
+UNTYPED = ("supervisord.call", "._call", ".supvisors")  # the last is the namespace of a proxy
 
 
 def is_untyped(node: ast.AST) -> bool:

@@ -47,7 +47,7 @@ def test_a_history_entry_is_printed_as_one_line(
 
 
 def test_empty_fields_are_omitted_and_control_characters_are_escaped() -> None:
-    printed = line({**READ, "who": "", "why": "", "what": "\x1b[2J"})
+    printed = line(READ | {"who": "", "why": "", "what": "\x1b[2J"})
     assert printed == "2026-01-31 14:00:00.123+02:00  \N{SYMBOL FOR ESCAPE}[2J"
 
 
@@ -71,7 +71,7 @@ def test_history_entries_are_interleaved_with_events_by_time(tmp_path: Path) -> 
     between.before(LOST["date_ms"])
     assert printed == [line(READ)]
     between.before(math.inf)
-    assert printed == [line(READ), line({**READ, **AGAIN, "date_ms": 1_769_860_800_128})]
+    assert printed == [line(READ), line(READ | AGAIN | {"date_ms": 1_769_860_800_128})]
 
 
 def test_interleaved_history_is_filtered_by_name(tmp_path: Path) -> None:
@@ -80,7 +80,7 @@ def test_interleaved_history_is_filtered_by_name(tmp_path: Path) -> None:
     with serving(Stub(get_history=[LOST, lost]), tmp_path) as conf:
         for about in ("shop:web_1", "shop:*", "shop:web", "gamma"):
             InterleavedHistory(conf, timedelta(hours=1), printed.append, [about]).before(math.inf)
-    assert printed == [line({**READ, **lost, "date_ms": READ["date_ms"]})] * 2
+    assert printed == [line(READ | lost | {"date_ms": READ["date_ms"]})] * 2
 
 
 def test_only_events_are_shown_when_the_history_is_unavailable(

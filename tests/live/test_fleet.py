@@ -198,7 +198,7 @@ def the_agent_is_not_updated(hosts: Cluster) -> None:
     usual = shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
     assert "previous value of loglevel. Hint: run 'supervisorctl restart supvisors'" in run_command(
-        hosts, fleet.reread
+        hosts, partial(fleet.update, dry_run=True)
     )
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
     assert "run 'supervisorctl update supvisors' on that host" in run_command(

@@ -68,7 +68,9 @@ def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
         "cluster_health",
         "application_health",
         "problems",
+        "warning_details",
         "copies",
+        "application_copies",
         "now_ms",
     ]
     assert status["supvisors"] == {"statecode": 2, "statename": "OPERATION"}

@@ -126,5 +126,5 @@ def test_top_recovers_after_the_agent_is_frozen_killed_or_restarted(host: LiveHo
         top.press("xy")
         top.wait("✓ radio:radio is stopped")
         top.press("gt")
-        top.wait(f"{USER} +requested stop_process radio:radio")
+        top.wait(f"{USER} +requested stop_programs radio:radio")
     assert host.info("radio")["statename"] == "STOPPED"
