@@ -7,7 +7,7 @@ from pathlib import Path
 
 from supvisors import cli
 
-UNTYPED = ("supervisord.call", "._call", ".supvisors")  # the last is the namespace of a proxy
+UNTYPED = ("supervisord.call", "._call", "ServerProxy")
 
 
 def is_untyped(node: ast.AST) -> bool:
@@ -18,9 +18,10 @@ def is_untyped(node: ast.AST) -> bool:
 
 def test_only_the_methods_of_supervisord_itself_are_called_by_name() -> None:
     found = [
-        (file.name, getattr(statement, "name", statement.lineno))
+        (file.name, getattr(statement, "name", "import"))
         for file in Path(cli.__file__).parent.rglob("*.py")
         for statement in ast.parse(file.read_text()).body
         if any(map(is_untyped, ast.walk(statement)))
     ]
-    assert found == [("server.py", "call_supervisor")]
+    # The demo imports a proxy for the `supervisor` namespace of its own hosts.
+    assert sorted(found) == [("hosts.py", "import"), ("server.py", "call_supervisor")]

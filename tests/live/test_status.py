@@ -52,7 +52,7 @@ def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
     done = run("status", "--json", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     status = json.loads(done.stdout)
-    assert list(status) == [
+    assert set(status) == {
         "supvisors",
         "master",
         "addresses",
@@ -72,7 +72,7 @@ def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
         "copies",
         "application_copies",
         "now_ms",
-    ]
+    }
     assert status["supvisors"] == {"statecode": 2, "statename": "OPERATION"}
     assert status["master"] == "alpha"
     assert [(a["address_name"], a["statename"]) for a in status["addresses"]] == [

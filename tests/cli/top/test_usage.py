@@ -20,7 +20,7 @@ def test_only_needed_hosts_are_polled_and_outdated_figures_are_not_shown(
     asked: list[str] = []
 
     class Agent(CommandMethods):
-        def _call(self, _name: str, *params: Any, **_options: bool) -> Any:
+        def _call(self, _name: str, *params: Any, is_slow: bool = False) -> Any:
             asked.extend(params)
             return [{"namespec": "shop:db", "cpu_percent": 1.0, "memory_bytes": 2}]
 
