@@ -12,6 +12,7 @@ from typing import Final
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.remote.names import plan_involves
 from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
+from supvisors.cli.show.health import copies_text
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Confirmation, Controller, SentCommand
 from supvisors.cli.top.panels import Panel, TailPanel
@@ -179,7 +180,8 @@ def _confirmation_prompt(
     if confirmation.action == "keep":
         consequence = "The other copies will be stopped."
     if kind == "application" and name in model.cluster.applications:
-        current_state = f"Running processes: {model.index.running_in_group[name]:,}."
+        copies = copies_text(model.summary["application_copies"].get(name))
+        current_state = f"Running copies: {copies or 'unknown'}."
     elif (status := model.cluster.processes.get(name)) is not None:
         hosts = ", ".join(status.addresses)
         current_state = f"It is running on {hosts}." if hosts else "It is not running."
