@@ -114,7 +114,7 @@ def test_single_host_grows_to_three_with_a_warning_while_it_is_a_pair(tmp_path: 
 def test_status_warns_about_active_rules_that_cannot_work(tmp_path: Path) -> None:
     text = rules("<self_fence>11</self_fence><requires>camera</requires>")
     with started(tmp_path, text) as hosts:
-        wait_warning(hosts, "Use at least 12")
+        wait_warning(hosts, "use at least 12")
         wait_warning(hosts, "write :camera")
 
         api = hosts.by_name["alpha"].rpc().supvisors
