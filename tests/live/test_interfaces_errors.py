@@ -100,7 +100,7 @@ def test_invalid_command_fails_with_a_reason_and_changes_nothing(
 #: XML-RPC reports a fault for these, but the command line succeeds.
 NOTHING_TO_DO: Final = [
     (Call("start_application", ("CONFIG", "app", True), "start app"), "is already running"),
-    (Call("start_application", ("CONFIG", "ntp", True), "start ntp"), "is already running"),
+    (Call("start_application", ("CONFIG", "ntp", True), "start ntp"), "is not managed"),
     (Call("stop_application", ("other", True), "stop other"), "nothing to stop"),
     (Call("stop_process", (IDLE, True), f"stop {IDLE}"), "is not running on any host"),
     (

@@ -387,6 +387,12 @@ def test_direct_command_needs_neither_master_nor_quorum(context: CommandContext)
 UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()}))
 
 
+UNMANAGED = (
+    "cron is not managed: the rules file does not define its start and stop order. Add it to the "
+    "rules file, or use 'cron:*' to start or stop its processes directly"
+)
+
+
 @pytest.mark.parametrize(
     ("context", "name", "params", "fault", "text"),
     [
@@ -395,7 +401,7 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             "start_application",
             ["", "wep", True],
             "BAD_NAME",
-            "no program or application is named 'wep'. Did you mean 'web'?",
+            "no application is named 'wep'. Did you mean 'web'?",
         ),
         (
             CONTEXT,
@@ -403,6 +409,17 @@ UNRANKED = context_for(VIEW, FixedRules(applications={"web": ApplicationRule()})
             ["cron", True],
             "NOT_RUNNING",
             "cron:cron is not running on any host: there is nothing to stop",
+        ),
+        (CONTEXT, "start_application", ["", "cron", True], "FAILED", UNMANAGED),
+        (CONTEXT, "stop_application", ["cron", True], "FAILED", UNMANAGED),
+        (CONTEXT, "restart_application", ["", "cron", True], "FAILED", UNMANAGED),
+        (
+            UNRANKED,
+            "start_application",
+            ["", "web", True],
+            "FAILED",
+            "no process of web has a start_sequence above 0, so nothing would start. Hint: set "
+            "start_sequence in the rules file, or start 'web:*'",
         ),
         (
             CONTEXT,
@@ -612,12 +629,3 @@ def test_rejection_without_a_quorum_has_only_one_hint() -> None:
 def test_quorum_recovery_on_a_working_master_is_rejected_as_unnecessary() -> None:
     _, text = rejection(of(CONTEXT, master=CONTEXT.view.local), "recover_quorum")
     assert "no recovery is needed" in text
-
-
-@pytest.mark.parametrize("action", ["start", "restart"])
-@pytest.mark.parametrize(("context", "name"), [(CONTEXT, "cron"), (UNRANKED, "web")])
-def test_application_without_an_order_stands_for_all_its_processes(
-    action: str, context: CommandContext, name: str
-) -> None:
-    expected = asked_for(context, f"{action}_process", "", f"{name}:*", "", True)
-    assert asked_for(context, f"{action}_application", "", name, True) == expected

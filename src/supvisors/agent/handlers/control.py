@@ -255,9 +255,8 @@ def _awaits_host(context: CommandContext, status: ProcessStatus) -> bool:
 def start_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred[bool]:
-    """Start an application's processes in their start sequence, or all at once without one."""
-    if not start_order(context, name):
-        return start_process(context, strategy, f"{name}:*", "", wait)
+    """Start an application's processes in the start sequence that its rules define."""
+    _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
     return _request("start_application", wait, names=(name,), strategy=chosen)
@@ -267,15 +266,7 @@ def restart_application(
     context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred[bool]:
     """Stop an application's processes in their stop sequence, then start them in sequence."""
-    if not is_ordered(context, name):
-        return restart_process(context, strategy, f"{name}:*", "", wait)
-    if not start_order(context, name):
-        raise CommandRejectedError(
-            "FAILED",
-            f"the rules give {name} a stop order but no start order, so it cannot be restarted. "
-            f"Hint: run 'supvisors stop {name}' and 'supvisors start {name}', or restart "
-            f"'{name}:*' to ignore the order",
-        )
+    _check_sequence(context, name)
     chosen = _starting_strategy_name(strategy)
     _check_start(context)
     return _request("restart_application", wait, names=(name,), strategy=chosen)
@@ -283,9 +274,7 @@ def restart_application(
 
 def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred[bool]:
     """Stop an application's processes on all hosts, in the stop sequence that its rules define."""
-    if not context.rules.is_managed(name):
-        return stop_process(context, f"{name}:*", wait)
-    lookup.application(context.view, name)
+    _check_managed(context, name)
     targets = _names(_processes_of(context, name))
     is_planned = any(plan.application == name for plan in context.view.plans)
     is_held = all(
@@ -472,6 +461,29 @@ def _names(statuses: Sequence[ProcessStatus]) -> tuple[str, ...]:
 
 def _processes_of(context: CommandContext, application: str) -> list[ProcessStatus]:
     return [each for each in context.view.processes if each.application_name == application]
+
+
+def _check_managed(context: CommandContext, application: str) -> None:
+    """Reject an application that is unknown or has no rules."""
+    lookup.application(context.view, application)
+    if not context.rules.is_managed(application):
+        raise CommandRejectedError(
+            "FAILED",
+            f"{application} is not managed: the rules file does not define its start and stop "
+            f"order. Add it to the rules file, or use '{application}:*' to start or stop its "
+            "processes directly",
+        )
+
+
+def _check_sequence(context: CommandContext, application: str) -> None:
+    """Reject an application that is not managed, or has no process in its start sequence."""
+    _check_managed(context, application)
+    if not start_order(context, application):
+        raise CommandRejectedError(
+            "FAILED",
+            f"no process of {application} has a start_sequence above 0, so nothing would start. "
+            f"Hint: set start_sequence in the rules file, or start '{application}:*'",
+        )
 
 
 def _unordered(context: CommandContext, named: str) -> list[ProcessStatus]:

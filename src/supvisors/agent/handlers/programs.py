@@ -30,7 +30,7 @@ def start_programs(
     """Start processes or an application, and succeed also if they were running already."""
     request = partial(_start_request, context, name, strategy, address, extra_args, here, wait)
     names = lookup.namespecs(context.view, name)
-    if ":" not in name and not address and (ordered := control.start_order(context, name)):
+    if not address and (ordered := control.start_order(context, name)):
         names = [each for each, rule in ordered.items() if not rule.wait_exit]
     enabled = [n for n in names if lookup.desired_state(context.view, "process", n) != "disabled"]
     host = context.view.local if here and _is_direct(context, name) else address
@@ -78,16 +78,16 @@ def _start_request(
     if here and _is_direct(context, name):
         return control.start_args(context, lookup.as_namespec(name), extra_args, wait)
     strategy = "LOCAL" if here else strategy
-    if ":" in name:
-        return control.start_process(context, strategy, name, extra_args, wait)
-    return control.start_application(context, strategy, name, wait)
+    if control.start_order(context, name):
+        return control.start_application(context, strategy, name, wait)
+    return control.start_process(context, strategy, lookup.as_namespec(name), extra_args, wait)
 
 
 def _stop_request(context: CommandContext, name: str, address: str, wait: bool) -> Deferred[bool]:
     if address:
         return control.stop_on_host(context, _processes(context, name, "--address"), address, wait)
-    if ":" in name:
-        return control.stop_process(context, name, wait)
+    if ":" in name or not context.rules.is_managed(name):
+        return control.stop_process(context, lookup.as_namespec(name), wait)
     return control.stop_application(context, name, wait)
 
 
@@ -107,9 +107,16 @@ def _restart_request(
     if address:
         named = _processes(context, name, "--address")
         return control.restart_on_host(context, named, address, extra_args, wait)
-    if ":" in name or extra_args:
+    if extra_args or not control.is_ordered(context, name):
         named = _processes(context, name, "--args")
         return control.restart_process(context, strategy, named, extra_args, wait)
+    if not control.start_order(context, name):
+        raise CommandRejectedError(
+            "FAILED",
+            f"the rules give {name} a stop order but no start order, so it cannot be restarted. "
+            f"Hint: run 'supvisors stop {name}' and 'supvisors start {name}', or restart "
+            f"'{name}:*' to ignore the order",
+        )
     return control.restart_application(context, strategy, name, wait)
 
 
@@ -128,7 +135,7 @@ def _check_exclusive(**options: bool) -> None:
 def _processes(context: CommandContext, name: str, option: str) -> str:
     """Return the namespec for an option that ignores an application's order, if it has none."""
     is_several = len(lookup.namespecs(context.view, name)) > 1
-    if ":" not in name and is_several and control.is_ordered(context, name):
+    if is_several and control.is_ordered(context, name):
         raise CommandRejectedError(
             "INCORRECT_PARAMETERS",
             f"{option} applies to processes, and {name} is an application with a start or stop "
