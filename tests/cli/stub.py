@@ -24,6 +24,7 @@ _RULE = {"managed": True, "start_sequence": 1, "wait_exit": False}
 #: By default, every group is an application with a start sequence.
 _USUAL_ANSWERS: dict[str, Answer] = {
     "get_plans": [],
+    "stop_programs": lambda name, *_: {"message": f"{name} is stopped", "notes": []},
     "get_summary": {"address": "alpha"},
     "get_process_facts": [],
     "get_process_info": [_DB, _FRONT],

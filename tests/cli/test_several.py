@@ -20,7 +20,7 @@ def call(*words: str) -> object:
 def test_each_distinct_name_is_processed_and_reported(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    stub = Stub(stop_programs=lambda name, *_: {"message": f"{name} is stopped", "notes": []})
+    stub = Stub()
     with serving(stub, tmp_path) as conf:
         assert call("stop", "web", "shop:db", "web", "-c", conf) == 0
     assert stub.requests == [("stop_programs", name, "", True) for name in ("web", "shop:db")]
