@@ -53,7 +53,7 @@ def test_fence_is_mutual_and_survives_agent_restarts(tmp_path: Path) -> None:
     with cluster(tmp_path, options=STATE) as hosts:
         hosts.start()
         assert "a host cannot fence itself" in _refused(hosts, "alpha", "fence", "alpha")
-        assert "known: alpha, beta, gamma" in _refused(hosts, "alpha", "fence", "delta")
+        assert "known: alpha, beta, gamma" in _refused(hosts, "alpha", "fence", "unknown")
         assert "is not fenced" in _refused(hosts, "alpha", "unfence", "beta")
 
         _order(hosts, "gamma", "fence", "beta")
