@@ -79,19 +79,22 @@ def restore(
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not yes:
-        preview = agent.restore_backup(text, dry_run=True, force=force)
+        with server.sending_file():
+            preview = agent.restore_backup(text, dry_run=True, force=force)
         print_result("restore_backup", preview, _describe(preview), as_json)
         if dry_run or not preview["changes"]:
             return
         ask_user("The cluster will be changed as shown.")
     deadline_s = time.monotonic() + timeout_s
-    result = agent.restore_backup(text, force=force)
+    with server.sending_file():
+        result = agent.restore_backup(text, force=force)
     if result["waiting_for"]:
         print_error(f"waiting for {all_hosts.names(result['waiting_for'])} to report")
     while result["waiting_for"] and time.monotonic() < deadline_s:
         time.sleep(POLL_S)
         earlier = result["changes"]
-        result = agent.restore_backup(text, force=force)
+        with server.sending_file():
+            result = agent.restore_backup(text, force=force)
         result["changes"] = list(dict.fromkeys([*earlier, *result["changes"]]))
     if result["waiting_for"]:
         raise CommandError(

@@ -68,13 +68,15 @@ def apply_rules(
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not as_json:
-        preview = agent.apply_rules(text, file=name, dry_run=True)
+        with server.sending_file():
+            preview = agent.apply_rules(text, file=name, dry_run=True)
         print_result("apply_rules", preview, _preview(preview), as_json)
     if dry_run:
         return
     if not yes:
         ask_user("All hosts will use these rules.")
-    result = agent.apply_rules(text, file=name)
+    with server.sending_file():
+        result = agent.apply_rules(text, file=name)
     print_result("apply_rules", result, _outcome(result), as_json)
 
 

@@ -7,8 +7,8 @@ error, and a configuration that cannot be parsed is reported with the line at fa
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -52,6 +52,15 @@ def query_listed(query: Callable[[str], _T], names: Sequence[str]) -> list[_T]:
                 raise
             print_error(str(error))
     return found
+
+
+@contextmanager
+def sending_file() -> Iterator[None]:
+    """Report a file that the agent rejects as a failure, not as an error in the command line."""
+    try:
+        yield
+    except CommandError as error:
+        raise CommandError(str(error)) from error
 
 
 def find_server(conf: str | None) -> Server:
