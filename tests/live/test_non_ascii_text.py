@@ -83,7 +83,7 @@ def test_fault_text_keeps_non_ascii_names(proxy: Any) -> None:
         proxy.supvisors.why("caméro")
     output = error.value.faultString
     assert output.startswith("BAD_NAME: no program or application is named 'caméro'. Did you")
-    assert output.endswith(" …")
+    assert output.endswith("'caméra'?")
 
 
 def test_multicall_returns_non_ascii_results_and_faults(proxy: Any) -> None:

@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
-from supvisors.agent.handlers.outcome import UP_STATES
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
@@ -24,6 +23,7 @@ from supvisors.domain.model import (
     ConciliationStrategy,
     ExtraArgs,
     ProcessRule,
+    ProcessState,
     ProcessStatus,
     StartingStrategy,
 )
@@ -41,6 +41,12 @@ EXTRA_ARGS_MAX: Final = 8_000
 
 def start_args(context: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred[bool]:
     """Start processes on this host, with extra arguments."""
+    targets = tuple(startable_here(context, named, extra_args))
+    return Deferred(lambda request: DirectCommand(request, targets, extra_args, wait))
+
+
+def startable_here(context: CommandContext, named: str, extra_args: str) -> dict[str, ProcessState]:
+    """Validate a start on this host, and return the state of each of its processes here."""
     view = context.view
     targets = _startable(context, named)
     here = {e.info.namespec: e.info.state for e in view.infos if e.address == view.local}
@@ -52,10 +58,7 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
             f"has the program, with 'supvisors start {missing[0]} --address HOST'",
         )
     _check_args(context, targets, extra_args, is_here=True)
-    targets = tuple(name for name in targets if here[name] not in UP_STATES)
-    if not targets:
-        raise CommandRejectedError("ALREADY_STARTED", f"{named} is already running on {view.local}")
-    return Deferred(lambda request: DirectCommand(request, targets, extra_args, wait))
+    return {name: here[name] for name in targets}
 
 
 def start_process(

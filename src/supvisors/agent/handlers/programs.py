@@ -15,7 +15,8 @@ from supvisors.agent.handlers.context import (
     Deferred,
     Verified,
 )
-from supvisors.agent.handlers.outcome import Outcome
+from supvisors.agent.handlers.outcome import UP_STATES, Outcome
+from supvisors.core.protocol.inputs import DirectCommand
 
 
 def start_programs(
@@ -76,7 +77,11 @@ def _start_request(
     if extra_args:
         name = _processes(context, name, "--args")
     if here and _is_direct(context, name):
-        return control.start_args(context, lookup.as_namespec(name), extra_args, wait)
+        states = control.startable_here(context, lookup.as_namespec(name), extra_args)
+        down = tuple(each for each, state in states.items() if state not in UP_STATES)
+        if not down:
+            raise CommandRejectedError("ALREADY_STARTED", f"{name} is already running")
+        return Deferred(lambda request: DirectCommand(request, down, extra_args, wait))
     strategy = "LOCAL" if here else strategy
     if control.start_order(context, name):
         return control.start_application(context, strategy, name, wait)
