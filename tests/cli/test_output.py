@@ -128,7 +128,7 @@ def test_control_characters_from_any_source_are_escaped_on_a_terminal(tmp_path: 
             "digest": "",
             "previous_digest": "",
         },
-        "stop_process": refused("FAILED", CLEAR),
+        "stop_programs": refused("FAILED", CLEAR),
     }
     with serving(Stub(**answers), tmp_path) as asked:
         for words in ("tail web:db", "rules apply --dry-run", "stop web:db"):
