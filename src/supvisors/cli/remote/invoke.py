@@ -20,7 +20,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.api.results import PlanBody
-from supvisors.base.plain_text import printable
+from supvisors.base.plain_text import printable_lines
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.show.tables import open_console
@@ -46,8 +46,9 @@ def requested(what: str) -> str:
 
 def print_result(method: str, result: object, text: str, as_json: bool) -> None:
     """Print the result of a successful command, either as `text` or as JSON."""
+    body = {"command": method, "result": result}
     with suppress_broken_pipe():
-        print(json.dumps({"command": method, "result": result}) if as_json else printable(text))
+        print(json.dumps(body) if as_json else printable_lines(text))
 
 
 def with_progress(
