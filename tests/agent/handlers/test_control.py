@@ -629,3 +629,10 @@ def test_rejection_without_a_quorum_has_only_one_hint() -> None:
 def test_quorum_recovery_on_a_working_master_is_rejected_as_unnecessary() -> None:
     _, text = rejection(of(CONTEXT, master=CONTEXT.view.local), "recover_quorum")
     assert "no recovery is needed" in text
+
+
+@pytest.mark.parametrize("arguments", ["--name O'Brien", '"', "a\\"])
+def test_a_restart_with_invalid_quoting_is_rejected_before_it_stops(arguments: str) -> None:
+    with pytest.raises(CommandRejectedError) as error:
+        perform(CONTEXT, "restart_process", ["", "web:web_1", arguments, True])
+    assert error.value.fault == "INCORRECT_PARAMETERS"

@@ -9,6 +9,7 @@ The parameter `named` is a namespec, or `group:*` for all processes of a group.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -365,6 +366,11 @@ def _check_args(
             "BAD_ARGUMENTS",
             f"the extra arguments are too long: the limit is {EXTRA_ARGS_MAX} characters",
         )
+    try:
+        shlex.split(extra_args)
+    except ValueError as error:
+        text = f"the extra arguments are invalid ({error}). Hint: quote them as for a shell"
+        raise CommandRejectedError("INCORRECT_PARAMETERS", text) from None
     for name in targets if extra_args else ():
         if reason := rejections.extra_arguments(name, _allowed(context, name), is_here=is_here):
             raise CommandRejectedError("FAILED", reason)
