@@ -110,3 +110,10 @@ def test_the_documentation_lists_every_command() -> None:
     for name, spec in ROUTED.items():
         assert f"| `{spec.method} {spec.path}` | {spec.role} | `{name}` |" in http
     assert [name for name in SPECS if f"`{name}(" not in xmlrpc] == []
+
+
+def test_defaults_are_added_only_if_all_required_parameters_are_given() -> None:
+    spec = SPECS["plan_stop"]
+    assert spec.with_defaults(["web"]) == ["web", ""]
+    assert spec.with_defaults([]) == []
+    assert spec.with_defaults(["web", "a", "b"]) == ["web", "a", "b"]

@@ -122,6 +122,11 @@ class CommandSpec:
     def is_in_path(self, parameter: Parameter) -> bool:
         return f"{{{parameter.name}}}" in self.route
 
+    def with_defaults(self, given: Sequence[object]) -> list[object]:
+        """Return the parameters of a call, followed by the optional ones that it has omitted."""
+        omitted = self.parameters[len(given) :] if len(given) >= self.required_count else ()
+        return [*given, *(each.default for each in omitted)]
+
     def by_name(self, params: Sequence[object]) -> dict[str, object]:
         """Return the parameters of a call by name. Their number and types are not checked."""
         return {each.name: value for each, value in zip(self.parameters, params, strict=False)}

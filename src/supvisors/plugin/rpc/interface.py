@@ -51,7 +51,7 @@ class SupvisorsRPCInterface:
             )
         if problem:
             raise fault(Faults.FAILED, f"{spec.name} is refused: {problem}")
-        params = (*given, *(each.default for each in spec.parameters[len(given) :]))
+        params = tuple(spec.with_defaults(given))
         wait = bool(spec.by_name(params).get("wait", spec.is_slow))
         return self._calls.forward(spec.name, params, wait=wait, role=self._access.role)
 
