@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from contextlib import closing
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from supvisors import plugin
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.notify_socket import Notifications, NotifySocket
 
@@ -43,3 +46,25 @@ def test_invalid_value_is_recorded_and_has_no_other_effect(name: str, value: str
     received = Notifications(30)
     received.apply(name, value, 100.0)
     assert received == Notifications(30, invalid=name)
+
+
+def test_a_running_plugin_of_version_1_can_use_the_socket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    calls: list[str] = []
+    on_ready: Any = lambda: calls.append("ready")  # noqa: E731
+    notify = NotifySocket(Guard(), 5, lambda: 7.0, on_ready, lambda: None)
+    with closing(notify), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+        notify.open(".", None, {})
+        sender.sendto(b"READY=1", next(tmp_path.iterdir()).name)
+        notify.handle_read_event()
+        assert notify.is_reachable()
+        assert (notify.watchdog_s, notify.pinged_s) == (5, 7.0)
+        assert (calls, notify.is_ready, notify.is_triggered) == (["ready"], True, False)
+
+
+def test_the_plugin_has_no_late_imports_that_an_upgrade_could_replace() -> None:
+    late = re.compile(r"^ +(from|import) supvisors\b", re.MULTILINE)
+    files = Path(plugin.__file__).parent.rglob("*.py")
+    assert [file.name for file in files if late.search(file.read_text(encoding="utf-8"))] == []

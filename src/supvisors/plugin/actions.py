@@ -24,6 +24,7 @@ from supvisors.plugin.config_hook import (
     working_directory,
 )
 from supvisors.plugin.group_update import GroupUpdate
+from supvisors.plugin.notify_socket import VARIABLES
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
 from supvisors.runtime.run_json import command_from_json, execution_from_json
@@ -257,8 +258,6 @@ class SupervisorActions:
 
 def _environment(hooks: ProcessHooks) -> dict[str, str]:
     """Return the environment with which Supervisor spawns a process, without that of sd_notify."""
-    from supvisors.plugin.notify_socket import VARIABLES
-
     config = hooks.process.config
     variables = {name: value for name, value in os.environ.items() if name not in VARIABLES}
     variables["SUPERVISOR_ENABLED"] = "1"

@@ -15,7 +15,7 @@ import shlex
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.loggers import FileHandler
@@ -26,11 +26,9 @@ from supvisors.plugin.causes import BY_SURVIVAL, Causes, shutdown_cause
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.log_reading import ProgramLog
+from supvisors.plugin.notify_socket import NotifySocket
 from supvisors.plugin.process_health import ProcessHealth
 from supvisors.plugin.rpc.callers import is_local
-
-if TYPE_CHECKING:
-    from supvisors.plugin.notify_socket import NotifySocket
 
 ATTRIBUTE = "supvisors"
 CHANNELS = ("stdout", "stderr")

@@ -23,6 +23,7 @@ from supvisors.plugin.agent_program import agent_of, is_agent, user_of
 from supvisors.plugin.causes import BY_SELF_FENCE
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.notify_socket import NotifySocket
 from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
@@ -359,7 +360,6 @@ class RunControl:
         instruction = self.tracker.instruction(namespec)
         if hooks.process.pid or not (instruction.awaits_notify or instruction.watchdog_s):
             return
-        from supvisors.plugin.notify_socket import NotifySocket
 
         def on_readiness(is_ready: bool) -> None:
             run = self.tracker.run(namespec)
