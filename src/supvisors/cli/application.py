@@ -246,5 +246,6 @@ def _internal_error_message(error: Exception) -> str:
     frame = traceback.extract_tb(error.__traceback__)[-1]
     return (
         f"internal error, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}. "
-        "Hint: please report this as a bug"
+        "Hint: if you have upgraded Supvisors, finish the upgrade, because the agent may still run "
+        "the old version; otherwise please report this as a bug"
     )

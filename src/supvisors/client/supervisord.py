@@ -302,7 +302,8 @@ def _restore_integers(value: Any) -> Any:
 
 def _fault_error(fault: Fault, method: str, server: Server) -> CommandError:
     text = _FAULT_NAME.sub("", str(fault.faultString), count=1)
-    if fault.faultCode == Faults.UNKNOWN_METHOD:
+    # Supervisor sends only the fault's name if a method has another number of parameters.
+    if fault.faultCode == Faults.UNKNOWN_METHOD or fault.faultString == "INCORRECT_PARAMETERS":
         return CommandError(
             f"supervisord at {server.url} does not provide {method}, because the Supvisors "
             "plugin is not loaded or is an older version",
