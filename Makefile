@@ -47,6 +47,7 @@ test-all: setup  ## run all tests that CI runs (25 minutes), or some: ARGS="test
 	@$(TEST) $(ARGS)
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
+	$(BIN)/python tools/command_index.py
 	$(BIN)/python tools/command_methods.py
 	$(BIN)/python tools/api_reference.py
 	$(BIN)/python tools/command_reference.py

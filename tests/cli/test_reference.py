@@ -10,7 +10,7 @@ from supvisors import __version__
 from supvisors.cli.application import app
 from supvisors.cli.command_table import GROUPS
 from tests.cli.stub import Stub, serving
-from tools import command_reference
+from tools import command_index, command_reference
 
 
 def call(*words: str) -> object:
@@ -20,6 +20,24 @@ def call(*words: str) -> object:
 def test_the_committed_reference_is_current() -> None:
     is_current = command_reference.TARGET.read_text() == command_reference.source()
     assert is_current, "docs/commands.md is out of date: run 'make fmt' to regenerate it"
+
+
+def test_the_committed_index_is_current() -> None:
+    assert command_index.TARGET.read_text() == command_index.source(), "run 'make fmt'"
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ('@top_level("Monitor", 1)\ndef new(): "Help."\n' * 2, "also declared"),
+        ('@top_level("Other", 1)\ndef new(): "Help."', "unknown heading"),
+        ('@top_level("Monitor", 1)\ndef new(): pass', "no help"),
+    ],
+)
+def test_the_index_rejects_an_invalid_declaration(tmp_path: Path, text: str, error: str) -> None:
+    (tmp_path / "new.py").write_text(text)
+    with pytest.raises(SystemExit, match=error):
+        command_index.source(tmp_path)
 
 
 def test_the_reference_has_nested_commands_options_and_defaults() -> None:

@@ -18,6 +18,7 @@ from supvisors.cli.setup.config_checks import ConfFindings, Finding, Severity, e
 from supvisors.cli.setup.interpreter import Outcome
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.console import EventConsole
+from supvisors.cli.top_level import top_level
 from supvisors.client import conf_file
 from supvisors.config import EVENT_HOST, OPTIONS
 from supvisors.config.http import HTTP_OPTIONS
@@ -25,6 +26,7 @@ from supvisors.config.http import HTTP_OPTIONS
 STYLES = {Severity.ERROR: "bold red", Severity.WARNING: "yellow", Severity.INFO: "cyan"}
 
 
+@top_level("Set up", 30)
 def check(
     file: Annotated[
         str | None,

@@ -14,6 +14,7 @@ from supvisors.cli.remote.invoke import print_result, with_progress
 from supvisors.cli.remote.names import JsonOption, KeepOption, plan_involves
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table, state_text
+from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import ConciliationStrategy, namespec
 
@@ -50,6 +51,7 @@ def show_conflicts(agent: AgentClient, as_json: bool) -> None:
             print(f"\n{CHOICES}")
 
 
+@top_level("Troubleshoot", 50)
 def conciliate(
     strategy: Annotated[
         str,

@@ -26,6 +26,7 @@ from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import StartingStrategy
 
@@ -72,6 +73,7 @@ RollingOption = Annotated[
 ]
 
 
+@top_level("Control programs", 10, several=True)
 def start(
     name: NameArgument = "",
     is_all: StartAllOption = False,
@@ -127,6 +129,7 @@ def start(
         _run(agent, call, name, as_json)
 
 
+@top_level("Control programs", 20, several=True)
 def stop(
     name: NameArgument = "",
     is_all: StopAllOption = False,
@@ -168,6 +171,7 @@ def stop(
         _run(agent, call, name, as_json)
 
 
+@top_level("Control programs", 30, several=True)
 def restart(
     name: NameArgument,
     strategy: StrategyOption = "",
@@ -200,6 +204,7 @@ def restart(
     _run(agent, call, name, as_json)
 
 
+@top_level("Control programs", 40)
 def move(
     name: NameArgument,
     host: AddressArgument,

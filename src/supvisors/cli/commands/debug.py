@@ -13,14 +13,16 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_address
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.top_level import top_level
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
 debug.command()(record)
 debug.command()(replay)
 
 
+@top_level("Troubleshoot", 60)
 @debug.callback()
-def _group() -> None:
+def _debug() -> None:
     """Investigate a bug, or record and replay events."""
 
 

@@ -35,12 +35,14 @@ from supvisors.cli.show.streaming import (
     as_since,
 )
 from supvisors.cli.show.tables import date_text
+from supvisors.cli.top_level import top_level
 from supvisors.config import EVENT_HOST
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS, body_as_dict, header_of
 from supvisors.wire.sync.outputs import Event, Status
 
 
+@top_level("Monitor", 40)
 def events(
     headers: Annotated[
         list[str] | None,

@@ -6,8 +6,10 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.top_level import top_level
 
 
+@top_level("Manage hosts", 40, several=True)
 def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Disconnect a host from the cluster until it is unfenced.
 
@@ -23,6 +25,7 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
     )
 
 
+@top_level("Manage hosts", 50, several=True)
 def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow a fenced host to rejoin the cluster.
 
@@ -34,6 +37,7 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     print_result("unfence", True, text, as_json)
 
 
+@top_level("Manage hosts", 60, several=True)
 def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Mark a host as switched off on purpose.
 

@@ -25,9 +25,11 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 
 
+@top_level("Troubleshoot", 30)
 def history(
     names: FilterArgument = None,
     since: Annotated[

@@ -15,6 +15,7 @@ from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
@@ -36,6 +37,7 @@ for _subcommand in (
     cluster.command()(_subcommand)
 
 
+@top_level("Manage hosts", 20, several=True)
 def drain(
     address: AddressArgument,
     no_wait: NoWaitOption = False,
@@ -59,12 +61,14 @@ def drain(
     print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)
 
 
+@top_level("Manage hosts", 30, several=True)
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow programs to start on a drained host again."""
     server.connect(conf).undrain(address)
     print_result("undrain", True, f"{address} is no longer drained", as_json)
 
 
+@top_level("Manage hosts", 10)
 @cluster.callback()
 def _cluster(ctx: typer.Context) -> None:
     """Add, remove, update, check, restart or shut down hosts."""

@@ -23,6 +23,7 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
+from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import WAIT_TIMEOUT_S
 from supvisors.config.addresslist import is_loopback
 from supvisors.system.atomic_file import make_directory, write_file
@@ -30,6 +31,7 @@ from supvisors.system.atomic_file import make_directory, write_file
 hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
 
+@top_level("Monitor", 30)
 def ui(
     role: Annotated[
         Role,
@@ -89,6 +91,7 @@ def open_link(link: str) -> bool:
     return is_open
 
 
+@top_level("Integrate with other tools", 10)
 @hooks.callback()
 def _hooks(ctx: typer.Context) -> None:
     """List or test the notification hooks of this host."""

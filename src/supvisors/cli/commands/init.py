@@ -31,6 +31,7 @@ from supvisors.cli.setup.starter_rules import starter_rules, with_example
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.question import YesOption
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
@@ -42,6 +43,7 @@ from supvisors.system.host_facts import host_facts, reachable_address
 _NAMES_SHOWN_MAX: Final = 5
 
 
+@top_level("Set up", 20)
 def init(
     example: ExampleOption = False,
     reload: ReloadOption = False,

@@ -19,6 +19,7 @@ from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.errors import print_notice
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.key_target import key_target_of
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
 
@@ -35,6 +36,7 @@ AddressArgument = Annotated[
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
 
+@top_level("Manage access", 10)
 @keys.callback()
 def _keys(ctx: typer.Context) -> None:
     """Manage the keys that authenticate hosts and event clients.

@@ -20,6 +20,7 @@ from supvisors.cli.setup.places import value_of
 from supvisors.cli.setup.section import configured_settings
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.supervisor_errors import as_problems
+from supvisors.cli.top_level import top_level
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import (
@@ -45,6 +46,7 @@ DIFFERENCES: Final = (
 )
 
 
+@top_level("Set up", 50)
 def migrate(
     file: Annotated[
         str | None,

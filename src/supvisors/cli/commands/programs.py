@@ -6,8 +6,10 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, NameArgument
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.top_level import top_level
 
 
+@top_level("Control programs", 60, several=True)
 def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow a disabled program to start again.
 
@@ -18,6 +20,7 @@ def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = N
     print_result("enable", True, f"{name} is enabled and can be started again", as_json)
 
 
+@top_level("Control programs", 50, several=True)
 def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Prevent a program from being started.
 

@@ -25,6 +25,7 @@ from supvisors.cli.remote.names import JsonOption, complete_name, is_process
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import open_console, print_table
+from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
@@ -64,6 +65,7 @@ class _Rules(TypedDict):
     processes: list[NamedProcessRule]
 
 
+@top_level("Set up", 40)
 @rules.callback()
 def _rules(ctx: typer.Context) -> None:
     """Show, check or change the rules of applications."""

@@ -26,6 +26,7 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -40,6 +41,7 @@ class _Usage(TypedDict, total=False):
     error: str
 
 
+@top_level("Monitor", 50)
 def stats(
     names: FilterArgument = None,
     history: Annotated[

@@ -26,6 +26,7 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -53,6 +54,7 @@ AGE_UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
 WATCH_PERIOD_S: Final = 1.0
 
 
+@top_level("Monitor", 10)
 def status(
     names: FilterArgument = None,
     show_all: Annotated[

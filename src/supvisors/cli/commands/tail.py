@@ -36,6 +36,7 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 
 TAIL_BYTES: Final = 1600
@@ -49,6 +50,7 @@ POLLS_PER_S_MAX: Final = 40
 ReadChunk = Callable[[int, str], OutputBody]
 
 
+@top_level("Troubleshoot", 10)
 def tail(
     names: Annotated[
         list[str],

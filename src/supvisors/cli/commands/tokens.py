@@ -19,6 +19,7 @@ from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.show.tables import date_text, open_console, print_table
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.storage.tokens import TokenStore, new_token, record_of
 
@@ -29,6 +30,7 @@ TokenName = Annotated[
 tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
 
+@top_level("Manage access", 20)
 @tokens.callback()
 def _tokens(ctx: typer.Context) -> None:
     """Manage the access tokens for the HTTP API and the web UI.

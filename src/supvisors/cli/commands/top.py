@@ -29,11 +29,13 @@ from supvisors.cli.top.agent_client import AgentConnection
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Controller
 from supvisors.cli.top.port_reader import PortReader
+from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from supvisors.config import EVENT_HOST
 
 
+@top_level("Monitor", 20)
 def top(
     watch: Annotated[
         bool,

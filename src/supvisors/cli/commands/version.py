@@ -6,8 +6,10 @@ import json
 
 from supvisors import __version__
 from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.top_level import top_level
 
 
+@top_level("Set up", 60)
 def version(as_json: JsonOption = False) -> None:
     """Show the installed version of Supvisors.
 

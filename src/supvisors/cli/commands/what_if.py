@@ -31,11 +31,13 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
+from supvisors.cli.top_level import top_level
 from supvisors.domain.model import StartingStrategy
 
 what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
 
+@top_level("Troubleshoot", 40)
 @what_if.callback()
 def _what_if(ctx: typer.Context) -> None:
     """Preview the effect of a command or of a host failure.

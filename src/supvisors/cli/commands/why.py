@@ -26,6 +26,7 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
+from supvisors.cli.top_level import top_level
 
 _LABEL_WIDTH: Final = len("restarts")
 #: The description of each intent (desired state) of a process.
@@ -37,6 +38,7 @@ _INTENT_TEXTS: Final = {
 }
 
 
+@top_level("Troubleshoot", 20, several=True)
 def why(
     name: NameArgument,
     as_json: JsonOption = False,

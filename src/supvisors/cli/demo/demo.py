@@ -34,6 +34,7 @@ from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.show import clock_text, show
+from supvisors.cli.top_level import top_level
 from supvisors.client.commands import Commands
 from supvisors.client.errors import CommandError
 from supvisors.storage import credentials
@@ -43,6 +44,7 @@ STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 POLL_S: Final = 0.1
 
 
+@top_level("Set up", 10)
 def demo(
     addresses: Annotated[
         int | None,
