@@ -47,6 +47,11 @@ def test_help_is_shown_when_no_command_is_given() -> None:
     assert run().stdout == run("--help").stdout
 
 
+@pytest.mark.parametrize("name", sorted(HOLDERS))
+def test_help_is_shown_when_no_subcommand_is_given(name: str) -> None:
+    assert run(name).stdout == run(name, "--help").stdout
+
+
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_command_has_help(name: str) -> None:
     """A new interpreter also shows that the command's module can be imported first."""

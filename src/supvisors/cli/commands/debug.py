@@ -15,15 +15,17 @@ from supvisors.cli.remote.names import JsonOption, complete_address
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.top_level import top_level
 
-debug = typer.Typer(add_completion=False, rich_markup_mode=None, no_args_is_help=True)
+debug = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 debug.command()(record)
 debug.command()(replay)
 
 
 @top_level("Troubleshoot", 60)
 @debug.callback()
-def _debug() -> None:
+def _debug(ctx: typer.Context) -> None:
     """Investigate a bug, or record and replay events."""
+    if ctx.invoked_subcommand is None:
+        print(ctx.get_help())
 
 
 @debug.command()
