@@ -110,7 +110,7 @@ def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
 
 @tokens.command()
 def show(name: TokenName, conf: ConfOption = None) -> None:
-    """Print a token's hash, for use with 'add NAME --hash LINE' on other hosts."""
+    """Print a token's hash, for 'add --hash' on other hosts."""
     with _open_store(conf, name) as store:
         line = store.read(name).line
     print(line)

@@ -25,7 +25,8 @@ _HEAD: Final = """\
        Otherwise every supervisord starts its own copy, and Supvisors reports a conflict.
     2. Run 'supvisors cluster update'. It stops the programs whose sections you changed.
     3. Add an <application> element below, or remove the comment markers around one.
-    4. Run 'supvisors rules apply' and confirm the changes. Then run 'supvisors start NAME'.
+    4. Run 'supvisors rules apply' and confirm the changes.
+       If 'supvisors status' still shows the program as STOPPED, run 'supvisors start NAME'.
 
   'supvisors check' lists the programs whose rules prevent a failover, and
   'supvisors what-if loss HOST' shows what the loss of a host would do.
