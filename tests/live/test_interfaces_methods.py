@@ -302,6 +302,8 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: Cluster) -> None:
     tried_here |= {"move_process", "keep_copy"}
     tried_here |= {"get_backup", "restore_backup"}  # tests/live/test_backup.py
     tried_here.add("recover_quorum")  # tests/live/test_recovery.py
+    # tests/cli/top/test_same_outcome.py
+    tried_here |= {"start_programs", "stop_programs", "restart_programs"}
     # tests/live/test_member_commands.py
     tried_here |= {"restart_sequence", "stop_all_applications"}
     tried_here |= {"start_any_process", "change_log_level"}

@@ -85,7 +85,9 @@ def test_a_start_matches_its_dry_run_and_records_the_caller_on_every_host(
     assert (
         b"(alice by http)" in http_cluster.hosts["beta"].alice.get("processes/shop:web/facts").body
     )
-    gamma.alice.get("plans/start/shop").assert_error(409, "is already running")
+    preview = gamma.alice.get("plans/start/shop").json
+    assert preview["steps"] == []
+    assert "is already running" in preview["notes"][0]
     assert gamma.alice.get("plans/drain/beta").json["steps"][-1]["address"] == "gamma"
 
 
