@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import get_args
 
-from supvisors.cli.top_level import Heading
+from supvisors.cli.command_table import Heading
 
 CLI = Path(__file__).parents[1] / "src" / "supvisors" / "cli"
 TARGET = CLI / "command_index.py"

@@ -1,19 +1,47 @@
 """The table of all commands, with the module and the help line of each.
 
 A command's module is imported only when the command is run, which keeps `--help` and shell
-completion fast. To add a command, see `top_level.py`.
+completion fast. To add a command, see `top_level()`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from importlib import import_module
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple, TypeVar
 
 import typer
 
 from supvisors.cli.command_index import INDEX
 from supvisors.cli.remote.several import several
+
+#: The headings of `supvisors --help`, in order.
+Heading = Literal[
+    "Set up",
+    "Monitor",
+    "Control programs",
+    "Troubleshoot",
+    "Manage hosts",
+    "Manage access",
+    "Integrate with other tools",
+]
+_Function = TypeVar("_Function")
+
+
+def top_level(
+    heading: Heading, position: int, /, *, several: bool = False
+) -> Callable[[_Function], _Function]:
+    """Declare a function, or the callback `_NAME` of the `Typer` object `NAME`, as a command.
+
+    This has no effect at run time: `make fmt` copies the arguments, which must be literals, and the
+    first line of the docstring to `command_index.py`.
+
+    Args:
+        position: the place under the heading. Commands with the same position are sorted by name.
+        several: the function takes one name, and the command calls it for each of several names.
+    """
+    del heading, position, several
+    return lambda function: function
 
 
 class CommandRow(NamedTuple):

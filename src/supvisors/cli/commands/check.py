@@ -11,6 +11,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, concealed
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import ConfOption
@@ -18,7 +19,6 @@ from supvisors.cli.setup.config_checks import ConfFindings, Finding, Severity, e
 from supvisors.cli.setup.interpreter import Outcome
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.console import EventConsole
-from supvisors.cli.top_level import top_level
 from supvisors.client import conf_file
 from supvisors.config import EVENT_HOST, OPTIONS
 from supvisors.config.http import HTTP_OPTIONS

@@ -8,13 +8,13 @@ from typing import Annotated, Final
 
 import typer
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, with_progress
 from supvisors.cli.remote.names import JsonOption, KeepOption, plan_involves
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table, state_text
-from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import ConciliationStrategy, namespec
 

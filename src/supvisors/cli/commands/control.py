@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import ControlBody
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import (
@@ -26,7 +27,6 @@ from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
-from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import StartingStrategy
 

@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.record import record
 from supvisors.cli.commands.replay import replay
 from supvisors.cli.errors import suppress_broken_pipe
@@ -13,7 +14,6 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, complete_address
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.top_level import top_level
 
 debug = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 debug.command()(record)

@@ -11,6 +11,7 @@ import typer
 from rich.text import Text
 
 from supvisors.base.plain_text import json_text
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote.names import as_namespec
@@ -35,7 +36,6 @@ from supvisors.cli.show.streaming import (
     as_since,
 )
 from supvisors.cli.show.tables import date_text
-from supvisors.cli.top_level import top_level
 from supvisors.config import EVENT_HOST
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS, body_as_dict, header_of

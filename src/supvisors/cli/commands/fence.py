@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.top_level import top_level
 
 
 @top_level("Manage hosts", 40, several=True)

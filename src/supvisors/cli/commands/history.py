@@ -13,6 +13,7 @@ import typer
 
 from supvisors.api.results import HistoryEntryBody
 from supvisors.base.plain_text import json_text, printable
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
@@ -25,7 +26,6 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 
 

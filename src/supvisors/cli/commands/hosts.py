@@ -9,13 +9,13 @@ from collections.abc import Callable
 
 import typer
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands import backup, directors, fleet, roster
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
-from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

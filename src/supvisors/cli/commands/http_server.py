@@ -17,13 +17,13 @@ import typer
 
 from supvisors.api.roles import CALLER_NAME, Role
 from supvisors.base.plain_text import json_text
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
-from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import WAIT_TIMEOUT_S
 from supvisors.config.addresslist import is_loopback
 from supvisors.system.atomic_file import make_directory, write_file

@@ -12,6 +12,7 @@ from typing import Annotated, Final
 
 import typer
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.setup_options import (
     ExampleOption,
     NameOption,
@@ -31,7 +32,6 @@ from supvisors.cli.setup.starter_rules import starter_rules, with_example
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.question import YesOption
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name

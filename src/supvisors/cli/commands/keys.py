@@ -12,6 +12,7 @@ from typing import Annotated
 
 import typer
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.client_keys import client
 from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.nats_keys import nats
@@ -19,7 +20,6 @@ from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.errors import print_notice
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.key_target import key_target_of
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
 

@@ -11,6 +11,7 @@ from typing import Annotated, Final
 
 import typer
 
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup import supervisor_conf
@@ -20,7 +21,6 @@ from supvisors.cli.setup.places import value_of
 from supvisors.cli.setup.section import configured_settings
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.supervisor_errors import as_problems
-from supvisors.cli.top_level import top_level
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import (

@@ -17,6 +17,7 @@ from supvisors.api.results import (
     ProcessRuleBody,
     StrategiesBody,
 )
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules_apply import apply_rules
 from supvisors.cli.commands.rules_check import check_rules
 from supvisors.cli.errors import suppress_broken_pipe
@@ -25,7 +26,6 @@ from supvisors.cli.remote.names import JsonOption, complete_name, is_process
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import open_console, print_table
-from supvisors.cli.top_level import top_level
 from supvisors.client.supervisord import AgentClient
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

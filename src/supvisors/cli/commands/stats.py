@@ -15,6 +15,7 @@ from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics, ProcessStatistics
 from supvisors.base.plain_text import json_text, printable
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import (
@@ -26,7 +27,6 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 

@@ -19,6 +19,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.base.plain_text import printable
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import FilterArgument, JsonOption, complete_address, namespec_of
@@ -26,7 +27,6 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 

@@ -23,6 +23,7 @@ import typer
 from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.base.plain_text import json_text
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
@@ -36,7 +37,6 @@ from supvisors.cli.remote.names import (
 )
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 
 TAIL_BYTES: Final = 1600

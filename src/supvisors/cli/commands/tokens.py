@@ -14,12 +14,12 @@ import typer
 
 from supvisors.api.roles import Role
 from supvisors.base.plain_text import json_text
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.show.tables import date_text, open_console, print_table
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.storage.tokens import TokenStore, new_token, record_of
 

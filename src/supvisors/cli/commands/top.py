@@ -14,6 +14,7 @@ from typing import Annotated
 import typer
 
 from supvisors.base.installation import extra_hint
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.remote.server import find_server
 from supvisors.cli.setup.conf_option import ConfOption
@@ -29,7 +30,6 @@ from supvisors.cli.top.agent_client import AgentConnection
 from supvisors.cli.top.cluster_model import ClusterModel
 from supvisors.cli.top.controller import Controller
 from supvisors.cli.top.port_reader import PortReader
-from supvisors.cli.top_level import top_level
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from supvisors.config import EVENT_HOST

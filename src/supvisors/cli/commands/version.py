@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 
 from supvisors import __version__
+from supvisors.cli.command_table import top_level
 from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.top_level import top_level
 
 
 @top_level("Set up", 60)

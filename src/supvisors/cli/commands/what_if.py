@@ -8,6 +8,7 @@ import typer
 
 from supvisors.api.results import DryRunBody
 from supvisors.base.plain_text import json_text, printable
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.control import (
     ArgsOption,
     HereOption,
@@ -31,7 +32,6 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
-from supvisors.cli.top_level import top_level
 from supvisors.domain.model import StartingStrategy
 
 what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

@@ -12,6 +12,7 @@ from rich.text import Text
 
 from supvisors.api.results import FactsBody, WhyBody
 from supvisors.base.plain_text import printable
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -26,7 +27,6 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
-from supvisors.cli.top_level import top_level
 
 _LABEL_WIDTH: Final = len("restarts")
 #: The description of each intent (desired state) of a process.

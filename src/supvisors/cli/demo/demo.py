@@ -25,6 +25,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.base.installation import extra_hint, pip_command
+from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
 from supvisors.cli.demo.servers import PROGRAM, find_server
@@ -34,7 +35,6 @@ from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.show import clock_text, show
-from supvisors.cli.top_level import top_level
 from supvisors.client.commands import Commands
 from supvisors.client.errors import CommandError
 from supvisors.storage import credentials
