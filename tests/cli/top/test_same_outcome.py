@@ -213,3 +213,21 @@ def test_table_through_top(running: tuple[Cluster, Caller]) -> None:
         top.run_top("-c", beta.conf)
         top.wait("2/2 hosts +live")
         check_table(hosts, partial(by_top, top, beta))
+
+
+def test_bare_name_means_the_whole_group_even_if_a_program_has_that_name(
+    running: tuple[Cluster, Caller],
+) -> None:
+    hosts, _ = running
+    conf = hosts.by_name["alpha"].conf
+
+    def disabled_after(command: str) -> set[str]:
+        assert run(command, "shop", "-c", conf).returncode == 0
+        intents = hosts.status("alpha")["intents"]
+        return {each["name"] for each in intents if each["wanted"] == "disabled"}
+
+    assert [disabled_after("disable"), disabled_after("enable")] == [
+        {"shop:db", "shop:shop"},
+        set(),
+    ]
+    assert '"process_name": "db"' in run("why", "shop", "--json", "-c", conf).stdout

@@ -12,7 +12,7 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, with_progress
-from supvisors.cli.remote.names import JsonOption, KeepOption, plan_involves
+from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_involves
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.client.supervisord import AgentClient
@@ -112,6 +112,6 @@ def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
     if not name:
         raise typer.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
     agent = server.connect(conf)
-    call = partial(agent.keep_copy, name, host)
+    call = partial(agent.keep_copy, as_namespec(name), host)
     with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
     print_result("keep_copy", True, f"{name} is now running on {host} only", as_json)

@@ -30,6 +30,7 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import (
     NAME_HELP,
     JsonOption,
+    as_namespec,
     complete_address,
     complete_name,
     expand,
@@ -128,7 +129,7 @@ def tail(
         return for_each(namespecs, show, print_headings=not as_json) or status
     if address:
         agent.get_address_info(address)
-    bodies = [agent.get_process_info(name) for name in names]
+    bodies = [agent.get_process_info(as_namespec(name)) for name in names]
 
     def read(name: str, offset: int, file: str) -> OutputBody:
         return agent.read_output(name, address=address, channel=channel, offset=offset, file=file)

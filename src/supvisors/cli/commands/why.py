@@ -16,7 +16,7 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, NameArgument, expand, namespec_of
+from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, expand, namespec_of
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown
@@ -63,7 +63,7 @@ def why(
     agent = server.connect(conf)
     reports = server.query_listed(agent.why, expand(agent, name))
     facts: dict[str, list[FactsBody]] = {}
-    for each in agent.get_process_facts(name):
+    for each in agent.get_process_facts(as_namespec(name)):
         facts.setdefault(namespec_of(each), []).append(each)
     with suppress_broken_pipe():
         for number, found in enumerate(reports):

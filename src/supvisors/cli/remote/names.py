@@ -44,7 +44,7 @@ def expand(agent: CommandMethods, name: str) -> list[str]:
     """Return the namespec of each process that a name refers to, or raise `CommandError`."""
     if not as_namespec(name).endswith(":*"):
         return [name]
-    return [namespec_of(body) for body in agent.get_process_info(name)]
+    return [namespec_of(body) for body in agent.get_process_info(as_namespec(name))]
 
 
 def matches_name(name: str, namespec: str) -> bool:
