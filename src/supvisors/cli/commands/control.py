@@ -111,7 +111,11 @@ def start(
         print_result("restart_sequence", True, text, as_json)
     elif pattern is not None:
         strategy = StartingStrategy.LOCAL.name if here else strategy
-        name = agent.start_any_process(pattern, strategy=strategy, args=extra_args, wait=wait)
+        start_any = partial(
+            agent.start_any_process, pattern, strategy=strategy, args=extra_args, wait=wait
+        )
+        # The process, and therefore its plan, is not known before the response.
+        name = with_progress(agent, start_any, lambda _plan: False, as_json=as_json)
         text = f"{name} is started" if wait else requested(f"start of {name}")
         print_result("start_any_process", name, text, as_json)
     elif is_own_agent(name) and not (address or strategy or extra_args):
