@@ -49,10 +49,11 @@ def history(
     recurring is listed at most five times. To include every state change of programs, use
     'supvisors events --since 8h'.
     """
-    entries = server.connect(conf).get_history(_age_s(as_since(since)))
+    agent = server.connect(conf)
+    entries = agent.get_history(_age_s(as_since(since)))
     found = _mentioning(names or (), entries)
     if names and not found:  # a name that is in the history need not exist any more
-        check_names(server.connect(conf).get_status(), either=names)
+        check_names(agent.get_status(), either=names)
     with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))

@@ -24,7 +24,6 @@ from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
-from supvisors.client.supervisord import WAIT_TIMEOUT_S
 from supvisors.config.addresslist import is_loopback
 from supvisors.system.atomic_file import make_directory, write_file
 
@@ -124,5 +123,5 @@ def try_hook(
     conf: ConfOption = None,
 ) -> None:
     """Send a test message through a hook, and report whether it was delivered."""
-    server.connect(conf).with_timeout(WAIT_TIMEOUT_S).test_hook(name)
+    server.connect(conf).test_hook(name)
     print_result("test_hook", True, f"the hook {name} delivered a test message", as_json)
