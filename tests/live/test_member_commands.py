@@ -94,8 +94,8 @@ def star(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Star]:
 
 def test_all_applications_stop_and_start_in_sequence(star: Star) -> None:
     hosts = star.hosts
-    orders = json.loads(star.run("what-if stop --all --json"))["steps"]
-    assert [(o["step"], o["namespec"]) for o in orders[:2]] == [(1, "front:web"), (2, "store:db")]
+    steps = json.loads(star.run("what-if stop --all --json"))["steps"]
+    assert [(o["step"], o["namespec"]) for o in steps[:2]] == [(1, "front:web"), (2, "store:db")]
 
     since = now()
     assert star.run("stop --all --yes").endswith("all applications are stopped\n")

@@ -228,8 +228,8 @@ def test_disconnect_for_exceeding_a_limit_produces_a_warning() -> None:
             greedy.connect(f"tcp://{HOST}:{port}")
             deadline = time.monotonic() + TIMEOUT_S
             while not any(
-                (told.code, told.item) == ("event_clients_closed", "too many subscriptions")
-                for told in events.warnings()
+                (each.code, each.item) == ("event_clients_closed", "too many subscriptions")
+                for each in events.warnings()
             ):
                 assert time.monotonic() < deadline
                 await asyncio.sleep(0.01)

@@ -298,7 +298,7 @@ class HistoryEntryBody(TypedDict):
     """One history entry about a host, an election, a plan, a conflict or a command.
 
     `failure` is true if the entry reports a failure, such as a lost host or a conflict.
-    `code` says what happened, such as `host_lost`. It is empty if version 1.0 wrote the entry.
+    `code` names the event, such as `host_lost`. It is empty if version 1.0 wrote the entry.
     """
 
     date_ms: int

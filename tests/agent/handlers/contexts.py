@@ -43,7 +43,7 @@ VIEW = ClusterView(
     infos=(),
     conflicts=(),
     dropped=(),
-    notices=(Notice("host_silent", "delta is not heard: look at its network"),),
+    notices=(Notice("host_silent", "delta is unreachable: check its network"),),
     local="alpha",
 )
 EMPTY = ClusterView(SupvisorsStatus(SupvisorsState.INITIALIZATION), None, (), (), (), (), (), ())

@@ -111,7 +111,7 @@ def body(*statuses: object) -> list[object]:
                 "absent": [],
                 "notes": [],
                 "rules": {},
-                "warnings": ["delta is not heard: look at its network"],
+                "warnings": ["delta is unreachable: check its network"],
                 "cluster_health": ANY,
                 "application_health": ANY,
                 "problems": [ANY],
