@@ -115,7 +115,8 @@ def test_paused_reader_accounts_for_every_event_after_both_sides_are_killed(
     reader.resume()
     check_events(source, reader)
     check_state(source, reader)
-    assert reader.saved.other_gaps, "the flood is larger than all queues on its way"
+    # A replay can deliver the last event before a heartbeat reveals the missed statuses.
+    reader.wait(lambda: reader.saved.other_gaps, "the missed statuses are reported")
     assert bool(reader.saved.gaps) is (journal_bytes == SMALL), "only a small journal loses events"
 
 
