@@ -374,6 +374,13 @@ class Distribution(StrEnum):
     SINGLE_NODE = "SINGLE_NODE"
 
 
+class Failover(StrEnum):
+    """Where the processes of a highly available application run."""
+
+    TOGETHER = "together"
+    SPREAD = "spread"
+
+
 #: The default time that a program with a readiness or liveness check has for its start.
 START_ALLOWANCE_S: Final = 60
 
@@ -430,6 +437,7 @@ class ApplicationRule:
         operational_status: a formula that defines when the application is operational, or ''.
         addresses: the hosts on which a colocated application may run.
         requires: the entries that the parser has added to the rule of each of its processes.
+        failover: the parser has applied its defaults to this rule and to those of the processes.
     """
 
     start_sequence: int = 0
@@ -443,6 +451,7 @@ class ApplicationRule:
     addresses: Addresses = ALL_ADDRESSES
     requires: tuple[str, ...] = ()
     restart_limit: int | None = None
+    failover: Failover | None = None
 
     @property
     def stop_rank(self) -> int:
@@ -480,6 +489,7 @@ class ProcessRule:
             `application_index`. Otherwise None, and the index of the process applies.
         restart_limit: how often the master restarts it after consecutive failures; None for no
             limit.
+        has_failover: its application has `failover`.
     """
 
     required: bool = False
@@ -499,6 +509,7 @@ class ProcessRule:
     requires: tuple[str, ...] = ()
     address_index: int | None = None
     restart_limit: int | None = None
+    has_failover: bool = False
 
     @property
     def is_restarted(self) -> bool:
@@ -517,7 +528,7 @@ class ProcessRule:
     def keeps_running(self) -> bool:
         """Whether it is not meant to exit, so that even an expected exit code is a failure."""
         is_checked = self.readiness is not None or self.liveness is not None
-        return is_checked and self.start_sequence > 0 and not self.wait_exit
+        return (is_checked or self.has_failover) and self.start_sequence > 0 and not self.wait_exit
 
     @property
     def stop_rank(self) -> int:

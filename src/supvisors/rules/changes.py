@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Iterator
 from enum import Enum
 
-from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule
+from supvisors.domain.model import ApplicationRule, ExtraArgs, Failover, ProcessRule
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
@@ -66,7 +66,7 @@ def _elements(rule: _Rule) -> dict[str, str]:
     if rule.restart_limit is None:
         elements["restart_limit"] = "none"
     if isinstance(rule, ProcessRule):
-        del elements["single"]
+        del elements["single"], elements["has_failover"]
         elements["instances"] = "one" if rule.single else "each"
         del elements["memory_limit_bytes"]
         limit_bytes = rule.memory_limit_bytes
@@ -77,6 +77,8 @@ def _elements(rule: _Rule) -> dict[str, str]:
             elements[name] = (
                 " ".join(f"{key}={_text(value)}" for key, value in attributes) or "none"
             )
+    elif rule.failover is None:
+        elements["failover"] = "none"
     return elements
 
 
@@ -87,6 +89,6 @@ def _text(value: object) -> str:
         return ",".join(value) or "none"
     if type(value) is str:
         return value or "none"
-    if isinstance(value, ExtraArgs):
+    if isinstance(value, ExtraArgs | Failover):
         return str(value.value)
     return value.name if isinstance(value, Enum) else str(value).lower()

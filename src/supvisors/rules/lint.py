@@ -43,7 +43,8 @@ def lint_rules(
             continue
         names = list(dict.fromkeys(name for group in groups for name in processes[group]))
         _check_programs(managed, names, diagnostics)
-        _check_start_sequences(managed, names, diagnostics)
+        if not managed.rule.failover:
+            _check_start_sequences(managed, names, diagnostics)
         _check_formula(managed, names, diagnostics)
     _check_indexes(rules, indexes, hosts, diagnostics)
     return in_file_order(diagnostics.warnings)

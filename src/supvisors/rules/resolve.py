@@ -10,7 +10,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from supvisors.domain.model import ALL_ADDRESSES, ApplicationRule, Distribution, ProcessRule
+from supvisors.domain.model import (
+    ALL_ADDRESSES,
+    ApplicationRule,
+    Distribution,
+    Failover,
+    ProcessRule,
+    RunningFailureStrategy,
+    StartingStrategy,
+)
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.dependencies import check_dependencies
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
@@ -24,6 +32,16 @@ _INHERITED = (
     "self_fence",
 )
 _CHECKS = ("readiness", "liveness", "memory_limit")
+#: The defaults that `failover` gives to an application and to its programs.
+_HIGHLY_AVAILABLE = {
+    "start_sequence": 1,
+    "running_failure_strategy": RunningFailureStrategy.RESTART_PROCESS,
+}
+_FAILOVER_DEFAULTS: Mapping[Failover | None, Mapping[str, object]] = {
+    None: {},
+    Failover.TOGETHER: {**_HIGHLY_AVAILABLE, "distribution": Distribution.SINGLE_INSTANCE},
+    Failover.SPREAD: {**_HIGHLY_AVAILABLE, "starting_strategy": StartingStrategy.LESS_LOADED},
+}
 
 
 def resolve(declarations: Declarations, file: str, diagnostics: Diagnostics) -> ClusterRules:
@@ -47,7 +65,10 @@ def _application(
     inherited["requires"] = declaration.values.get("requires", ())
     rule = _application_rule(declaration, diagnostics)
     imposed: dict[str, Any] = {}
-    if rule.distribution is not Distribution.ALL_INSTANCES:
+    if rule.failover:
+        inherited = _HIGHLY_AVAILABLE | inherited
+        inherited.update(has_failover=True, required=True, addresses=rule.addresses)
+    elif rule.is_colocated:
         imposed["addresses"] = rule.addresses
     programs = tuple(
         Program(
@@ -64,12 +85,15 @@ def _application(
     )
     for program in programs:
         if not program.rule.single and rule.distribution is not Distribution.ALL_INSTANCES:
+            other = (
+                "<distribution>" if "distribution" in declaration.values else "use failover spread"
+            )
             diagnostics.add_error(
                 program.lines["instances"],
                 join(program.path, "instances"),
                 "a copy on each host is not possible, because the distribution of the application "
                 f"is {rule.distribution}",
-                "Remove <instances> or <distribution>, or move the program to another application",
+                f"Remove <instances> or {other}, or move the program to another application",
                 "each",
             )
     default = _without_unused_limit(ProcessRule(**inherited, **imposed))
@@ -106,8 +130,9 @@ def _warn_about_limit(owner: Declaration | Program, subject: str, diagnostics: D
 
 
 def _application_rule(declaration: Declaration, diagnostics: Diagnostics) -> ApplicationRule:
-    rule = ApplicationRule(**declaration.values)
-    if rule.distribution is not Distribution.ALL_INSTANCES or "addresses" not in declaration.values:
+    defaults = _FAILOVER_DEFAULTS[declaration.values.get("failover")]
+    rule = ApplicationRule(**{**defaults, **declaration.values})
+    if rule.is_colocated or rule.failover or "addresses" not in declaration.values:
         return rule
     diagnostics.add_warning(
         declaration.lines["addresses"],
@@ -140,7 +165,7 @@ def _process_rule(
     if "instances" in fields:
         fields["single"] = fields.pop("instances") == "one"
     rule = _without_unused_limit(ProcessRule(**fields))
-    if rule.required and rule.start_sequence <= 0:
+    if values.get("required") and rule.start_sequence <= 0:
         diagnostics.add_warning(
             program.lines.get("required", program.line),
             join(program.path, "required"),
@@ -149,8 +174,7 @@ def _process_rule(
             "Add a start_sequence above 0, or remove <required>",
             "true",
         )
-        return replace(rule, required=False)
-    return rule
+    return rule if rule.start_sequence > 0 else replace(rule, required=False)
 
 
 def _merged(declaration: Declaration, declarations: Declarations) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from supvisors.domain.model import (
     SELECTORS,
     Distribution,
     ExtraArgs,
+    Failover,
     RunningFailureStrategy,
     StartingFailureStrategy,
     StartingStrategy,
@@ -169,6 +170,7 @@ BOOLEAN_DIGITS: Final = {"1": "true", "0": "false"}
 _BOOLEAN = _one_of({"true": True, "false": False}, "true", BOOLEAN_DIGITS)
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
+_FAILOVER = _one_of({each.value: each for each in Failover}, "together")
 _ADDRESSES = ElementKind(
     _read_addresses,
     "hosts, aliases or @labels separated by commas, or * for all hosts; add either # or @ to "
@@ -214,6 +216,7 @@ APPLICATION_ELEMENTS: Final = (
     ElementRow("distributed", DISTRIBUTED, "distribution"),
     ElementRow("operational_status", _FORMULA),
     ElementRow("requires", _REQUIRES),
+    ElementRow("failover", _FAILOVER),
 )
 #: The children of `<program>` and of `<model>`, apart from those in `checks.CHECK_ELEMENTS`.
 PROGRAM_ELEMENTS: Final = (
