@@ -651,9 +651,12 @@ MUTANTS = (
         "if cause.strategy in StartingStrategy.__members__:",
         "if False:",
     ),
-    Mutant("placement", "placement_less_loaded", "sign = 1 if", "sign = -1 if"),
+    Mutant("placement", "placement_less_loaded", "(loading, runs) if", "(-loading, runs) if"),
+    Mutant("placement", "placement_fewest_runs", "(loading, runs) if", "(loading, 0) if"),
+    Mutant("placement", "placement_fewest_runs", "(loading, runs) if", "(runs, loading) if"),
+    Mutant("placement", "placement_fewest_runs_node", "sum(host.runs", "max(host.runs"),
     Mutant("placement", "placement_less_loaded_node", "if strategy in _BY_NODE:", "if False:"),
-    Mutant("placement", "placement_most_loaded_node", "sign * loadings[each]", "loadings[each]"),
+    Mutant("placement", "placement_most_loaded_node", "(-loading, 0)", "(loading, 0)"),
     Mutant("placement", "local_requested", "if cause.kind in START_REQUESTS:", "if False:"),
     Mutant("placement", "local_recovery", "if cause.kind in _RECOVERIES else", "if False else"),
     Mutant("placement", "colocated_local_job_outside_home", "and is_outside and", "and False and"),
@@ -802,7 +805,7 @@ MUTANTS = (
         "halt is not None",
     ),
     Mutant(
-        "rounds", "drain_full_target", "hosts[name] = replace(hosts[name], loading=loading)", "pass"
+        "rounds", "drain_full_target", "hosts[name] = hosts[name].with_runs(slot.rule, 1)", "pass"
     ),
     Mutant("reconcile", "no_master", "    if not cluster.may_act:", "    if False:"),
     Mutant(
@@ -988,12 +991,7 @@ MUTANTS = (
         "reported.phase in ACTIVE_PHASES:",
         "False:",
     ),
-    Mutant(
-        "reconcile",
-        "placement_less_loaded",
-        "loading = host.loading + (0 if is_reserved else slot.rule.expected_loading)",
-        "loading = host.loading",
-    ),
+    Mutant("reconcile", "placement_less_loaded", "0 if is_reserved else 1", "0"),
     Mutant(
         "reconcile", "unmanaged_restart", "report.highest_run_id if report is not None else 0", "0"
     ),

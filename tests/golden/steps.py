@@ -69,7 +69,8 @@ def recount(cluster: Cluster, before: list[Slot], after: list[Slot]) -> Cluster:
                 change = sign * (name in planned)
                 pending += change
                 loading = host.loading + sign * slot.rule.expected_loading
-                hosts[name] = replace(host, loading=loading, pending=host.pending + change)
+                host = replace(host, loading=loading, runs=host.runs + sign)
+                hosts[name] = replace(host, pending=host.pending + change)
     return replace(cluster, hosts=hosts, pending=pending)
 
 

@@ -365,7 +365,7 @@ class Orchestrator:
     ) -> None:
         """Add a process event to the history of the process, and update the host's loading."""
         remember(process, address, before, info)
-        if process.rule.expected_loading and not self._is_member:
+        if process.managed and not self._is_member:
             self.reconciler.update_load(address.name)
         if process.group in self.reconciler.requirements.index.applications:
             self.reconciler.mark(self.slots.key_at(process.namespec, address.name))

@@ -363,8 +363,7 @@ class _Simulation:
         slot = replace(slot, reports=reports)
         for sign, each in ((-1, before), (1, slot)):
             for host in {*self._hosts_of(each), each.reserved_on} & self.hosts.keys():
-                loading = self.hosts[host].loading + sign * slot.rule.expected_loading
-                self.hosts[host] = replace(self.hosts[host], loading=loading)
+                self.hosts[host] = self.hosts[host].with_runs(slot.rule, sign)
         return slot
 
     def _hosts_of(self, slot: Slot) -> set[str]:

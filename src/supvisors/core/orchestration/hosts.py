@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -87,6 +87,7 @@ class Hosts:
             drain=self._desired.drain(name),
             is_abandoned=orphaned_s >= ABANDONED_AFTER_S,
             loading=before.loading,
+            runs=before.runs,
             pending=before.pending,
             renewed_s=0.0 if state is HostState.REPORTING else self.renewed_s.get(name, 0.0),
             node=entry.host if entry is not None and entry.host != name else "",
@@ -103,12 +104,19 @@ class Hosts:
         self.by_name[name] = host
         return host != before
 
-    def set_load(self, address: Address, pending: int, pending_loading: int) -> int:
-        """Update the load of a host, and return its previous loading."""
+    def set_load(self, address: Address, pending: int, planned: Sequence[int]) -> int:
+        """Update the load of a host, and return its previous loading.
+
+        Args:
+            planned: the expected loading of each managed run or reservation without a process yet.
+        """
         before = self.get(address.name)
-        loading = self._processes.load_of(address) + pending_loading
-        if (loading, pending) != (before.loading, before.pending):
-            self.by_name[address.name] = replace(before, loading=loading, pending=pending)
+        loading, runs = self._processes.load_of(address)
+        loading += sum(planned)
+        runs += len(planned)
+        if (loading, runs, pending) != (before.loading, before.runs, before.pending):
+            host = replace(before, loading=loading, runs=runs, pending=pending)
+            self.by_name[address.name] = host
         return before.loading
 
     def forget_removed(self) -> list[str]:

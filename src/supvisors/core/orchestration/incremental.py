@@ -122,7 +122,7 @@ class Reconciler:
         #: By application, its start sequence, if an earlier one would hold it up by starting.
         self._not_held_up: dict[str, int] = {}
         #: By host, the loading that is reserved for the programs of colocated applications.
-        self._reserved: Counter[str] = Counter()
+        self._reserved: defaultdict[str, dict[Key, int]] = defaultdict(dict)
         #: The colocated applications whose status can change with the loading of any host.
         self._unplaced: dict[str, None] = {}
         self._endings: list[Cause] = []
@@ -294,8 +294,9 @@ class Reconciler:
             return
         pending = self._pending.get(name, {})
         processes = filter(None, (self._processes.find(namespec) for _, namespec, _ in pending))
-        loading = sum(p.rule.expected_loading for p in processes if not p.is_alive_at(address))
-        before = self._hosts.set_load(address, len(pending), loading + self._reserved[name])
+        due = (p for p in processes if p.managed and not p.is_alive_at(address))
+        planned = [*(p.rule.expected_loading for p in due), *self._reserved[name].values()]
+        before = self._hosts.set_load(address, len(pending), planned)
         low, high = sorted((before, self._hosts.get(name).loading))
         for application in self._unplaced if low < high else ():
             self._enqueue(application)
@@ -571,10 +572,12 @@ class Reconciler:
     def _update_reservation(self, previous: Outcome | None, outcome: Outcome | None) -> list[str]:
         """Replace the loading that is reserved for a program, and return the hosts concerned."""
         names = []
-        for each, sign in ((previous, -1), (outcome, 1)):
-            if each is not None and each.slot.reserved_on:
-                self._reserved[each.slot.reserved_on] += sign * each.slot.rule.expected_loading
-                names.append(each.slot.reserved_on)
+        if previous is not None and (name := previous.slot.reserved_on):
+            del self._reserved[name][previous.slot.key]
+            names.append(name)
+        if outcome is not None and (name := outcome.slot.reserved_on):
+            self._reserved[name][outcome.slot.key] = outcome.slot.rule.expected_loading
+            names.append(name)
         return names
 
     # --- dependencies between applications -------------------------------------------------

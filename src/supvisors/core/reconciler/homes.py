@@ -8,7 +8,7 @@ The functions here need all slots of the application. A colocated application ha
 
 from __future__ import annotations
 
-from collections import ChainMap, Counter
+from collections import ChainMap
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
@@ -286,7 +286,7 @@ def _lay_out(
             if name is None:
                 break
             layout[slot.namespec] = name
-            _add_loading(changed, planned, name, slot.rule.expected_loading)
+            changed[name] = planned.host(name).with_runs(slot.rule, 1)
         else:
             return layout
     return None
@@ -294,23 +294,17 @@ def _lay_out(
 
 def _without(cluster: Cluster, slots: Iterable[Slot]) -> Cluster:
     """Return the cluster without the loading that some programs use or have reserved."""
-    own: Counter[str] = Counter()
-    for slot in slots:
-        for name in {slot.reserved_on, *(run.address for run in slot.live_runs)} - {""}:
-            own[name] += slot.rule.expected_loading
     changed: dict[str, Host] = {}
-    for name in own.keys() & cluster.hosts.keys():
-        _add_loading(changed, cluster, name, -own[name])
-    return _with_hosts(cluster, changed)
+    planned = _with_hosts(cluster, changed)
+    for slot in slots:
+        for name in {slot.reserved_on, *(run.address for run in slot.live_runs)}:
+            if name in cluster.hosts:
+                changed[name] = planned.host(name).with_runs(slot.rule, -1)
+    return planned
 
 
 def _with_hosts(cluster: Cluster, changed: dict[str, Host]) -> Cluster:
     return replace(cluster, hosts=ChainMap(changed, cluster.hosts))  # type: ignore[arg-type]
-
-
-def _add_loading(changed: dict[str, Host], cluster: Cluster, name: str, loading: int) -> None:
-    host = cluster.host(name)
-    changed[name] = replace(host, loading=max(0, host.loading + loading))
 
 
 # --- leaving the home ----------------------------------------------------------------------
@@ -531,7 +525,7 @@ def reserve(
         if name != slot.reserved_on:
             for host, sign in ((slot.reserved_on, -1), (name, 1)):
                 if host in cluster.hosts:
-                    _add_loading(changed, planned, host, sign * slot.rule.expected_loading)
+                    changed[host] = planned.host(host).with_runs(slot.rule, sign)
             result[index] = replace(outcome, slot=replace(slot, reserved_on=name))
     return home, result
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Final, Literal
 
@@ -55,6 +55,7 @@ class Host:
         drain: the command that drained it, or None.
         is_abandoned: its supervisord has died, and none has come back to adopt its programs.
         loading: the expected loading of its live and pending runs and of reservations, in percent.
+        runs: the number of managed runs and reservations that `loading` covers.
         pending: the number of its pending runs.
         renewed_s: unless it reports, when this agent last renewed its lease; otherwise 0.
         node: its host string in the roster, or '' if that equals its name.
@@ -71,6 +72,7 @@ class Host:
     drain: Cause | None = None
     is_abandoned: bool = False
     loading: int = 0
+    runs: int = 0
     pending: int = 0
     renewed_s: float = 0.0
     node: str = ""
@@ -78,6 +80,11 @@ class Host:
     is_shutting_down: bool = False
     contact_s: float | None = None
     cut_from: str = ""
+
+    def with_runs(self, rule: ProcessRule, count: int) -> Host:
+        """Return the host with more runs of a program, or with fewer if `count` is negative."""
+        loading = max(0, self.loading + count * rule.expected_loading)
+        return replace(self, loading=loading, runs=max(0, self.runs + count))
 
 
 _REMOVED_HOST: Final = Host()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Collection, Iterable
 from enum import StrEnum
 from typing import Final
@@ -12,6 +12,7 @@ from supvisors.core.reconciler.model import (
     PENDING_RESERVE,
     Application,
     Cluster,
+    Host,
     HostState,
     Slot,
 )
@@ -170,15 +171,20 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
     """Return the host that a strategy chooses, or None if there is none. Ties go to the first."""
     if strategy in (StartingStrategy.CONFIG, StartingStrategy.LOCAL):
         return next(iter(names), None)
-    sign = 1 if strategy in _LEAST_LOADED else -1
+
+    def rank(*hosts: Host) -> tuple[int, int]:
+        loading = sum(host.loading for host in hosts)
+        runs = sum(host.runs for host in hosts)
+        return (loading, runs) if strategy in _LEAST_LOADED else (-loading, 0)
+
     if strategy in _BY_NODE:
         names = list(names)
-        loadings: Counter[str] = Counter()
+        nodes: defaultdict[str, list[Host]] = defaultdict(list)
         for name, host in cluster.hosts.items():
-            loadings[cluster.node(name)] += host.loading
-        node = min(map(cluster.node, names), key=lambda each: sign * loadings[each], default="")
+            nodes[cluster.node(name)].append(host)
+        node = min(map(cluster.node, names), key=lambda each: rank(*nodes[each]), default="")
         names = [name for name in names if cluster.node(name) == node]
-    return min(names, key=lambda name: sign * cluster.host(name).loading, default=None)
+    return min(names, key=lambda name: rank(cluster.host(name)), default=None)
 
 
 def without_unhealthy(slots: Iterable[Slot], cause: Cause, names: Iterable[str]) -> Iterable[str]:

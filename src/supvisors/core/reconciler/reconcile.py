@@ -609,8 +609,8 @@ def _start(
             continue
         pending += 1
         is_reserved = slot.reserved_on == attempt.host
-        loading = host.loading + (0 if is_reserved else slot.rule.expected_loading)
-        loaded[attempt.host] = replace(host, loading=loading, pending=host.pending + 1)
+        host = host.with_runs(slot.rule, 0 if is_reserved else 1)
+        loaded[attempt.host] = replace(host, pending=host.pending + 1)
 
         report = slot.reports.get(attempt.host)
         run = RunRecord(

@@ -288,6 +288,5 @@ def _evacuation(
         if name is None or slot.desired.is_disabled:
             return None
         if slot.live_runs:
-            loading = hosts[name].loading + slot.rule.expected_loading
-            hosts[name] = replace(hosts[name], loading=loading)
+            hosts[name] = hosts[name].with_runs(slot.rule, 1)
     return cause

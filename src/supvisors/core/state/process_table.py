@@ -80,6 +80,7 @@ class ProcessTable:
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
         self._loadings: defaultdict[Address, int] = defaultdict(int)
+        self._managed_runs: defaultdict[Address, int] = defaultdict(int)
         #: The inner dicts are used as sets, because a set would take three times the memory.
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
         self._feeds: list[ChangeFeed] = []
@@ -142,6 +143,7 @@ class ProcessTable:
         """
         self._rules = rules
         self._loadings.clear()
+        self._managed_runs.clear()
         self.conflicts.clear()
         for process in self:
             self._touch(process)  # it may be managed no longer
@@ -150,6 +152,7 @@ class ProcessTable:
             self._touch(process)
             for address in process.present:
                 self._loadings[address] += process.rule.expected_loading
+                self._managed_runs[address] += process.managed
             self._update_conflict(process)
 
     def health(self) -> tuple[HealthStatus, ...]:
@@ -157,9 +160,9 @@ class ProcessTable:
         checked = in_order(process for process in self.unsorted() if process.health)
         return tuple(status for process in checked for _, status in sorted(process.health.items()))
 
-    def load_of(self, address: Address) -> int:
-        """Return the declared load of the processes that run on a host, in percent, uncapped."""
-        return self._loadings[address]
+    def load_of(self, address: Address) -> tuple[int, int]:
+        """Return a host's uncapped loading in percent, and how many managed processes run there."""
+        return self._loadings[address], self._managed_runs[address]
 
     @property
     def rules(self) -> RuleBook:
@@ -364,7 +367,9 @@ class ProcessTable:
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
         """Store or remove a process's state on a host, and update the host's load and conflicts."""
-        self._loadings[address] += process.put(address, info) * process.rule.expected_loading
+        change = process.put(address, info)
+        self._loadings[address] += change * process.rule.expected_loading
+        self._managed_runs[address] += change * process.managed
         if info is None:
             self._known[address].pop(process, None)
         else:
