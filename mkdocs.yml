@@ -36,6 +36,7 @@ nav:
       - docs/command-line.md
       - docs/operations.md
       - docs/health-checks.md
+      - docs/service-address.md
       - docs/recipes.md
       - docs/backups.md
       - docs/many-hosts.md

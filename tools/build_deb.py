@@ -37,7 +37,7 @@ PREFIX = Path("usr/lib/supvisors")
 LIBRARIES = PREFIX / f"lib/python{PYTHON}/site-packages"
 SYSTEM_LIBRARIES = Path("usr/lib/python3/dist-packages")
 DOCUMENTS = Path("usr/share/doc/supvisors-ng")
-COMMANDS = ("supvisors", "supvisorsctl")
+COMMANDS = ("supvisors", "supvisors-ip", "supvisorsctl")
 COMPLETIONS = {
     "bash": "usr/share/bash-completion/completions/supvisors",
     "zsh": "usr/share/zsh/vendor-completions/_supvisors",

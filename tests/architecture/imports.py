@@ -131,6 +131,7 @@ ALLOWED = {
     "plugin": _allow("api.roles api.table domain.notice domain.runs base runtime", "supervisor"),
     "supervisorctl": _allow("api.table base", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
+    "floating_ip": _allow(),
     "agent": _allow(
         "api bus config core journal keys domain publisher rules base runtime storage system wire",
         "msgspec psutil zmq",

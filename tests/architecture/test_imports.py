@@ -21,6 +21,7 @@ ENTRIES = {
     "supvisors.agent.__main__": "the plugin, as the program of the agent",
     "supvisors.cli": "the console command",
     "supvisors.cli.__main__": "python -m supvisors.cli",
+    "supvisors.floating_ip": "the console command supvisors-ip",
     "supvisors.web.__main__": "the plugin, as the program of the HTTP server",
     "supvisors.web.hooks.post": "the HTTP server, for each webhook request",
     "supvisors.client.subscriber": "the clients of the event interface",

@@ -107,6 +107,7 @@ def test_a_reload_loads_the_plugin_into_the_supervisord_that_was_running(host: H
     assert pids(host)[0] == supervisord
     assert "alpha" in host.run("supervisorctl smaster")
     assert "RUNNING" in host.run("supvisorsctl sstatus worker")
+    assert "ADDRESS" in host.run("supvisors-ip --help")
 
 
 def test_system_python_and_bundled_python_do_not_see_each_others_libraries(host: Host) -> None:

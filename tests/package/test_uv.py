@@ -192,6 +192,7 @@ def test_uv_takes_over_from_python_3_9_and_back_without_running_a_program_twice(
     host.wait_for("supvisors status --check")
     assert host.run(f"systemd-analyze verify {layout.unit}.service") == ""
     host.run("supvisors version", user="admin")
+    assert "ADDRESS" in host.run("supvisors-ip --help")
     host.wait_for("curl --silent --fail http://127.0.0.1:65080/")
     assert_worker_survives_a_supervisord_crash(host)
 

@@ -1,0 +1,183 @@
+"""The `supvisors-ip` executable, which holds a floating IP address while it runs.
+
+Its start-up time adds to every failover, so it imports little and uses rtnetlink(7) directly.
+
+The address has a short lifetime, so the kernel removes it if this process is killed or frozen. It
+has the longest prefix and is deprecated, so it is neither the source of outgoing connections nor
+the primary address of a subnet. These properties also distinguish it from the host's own addresses.
+"""
+
+import errno
+import os
+import select
+import signal
+import socket
+import struct
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_interface
+
+LIFETIME_S = 3
+_RENEWAL_S = 1
+_USAGE = """Usage: supvisors-ip ADDRESS [INTERFACE]
+
+Hold a floating IPv4 or IPv6 address until this program is stopped.
+INTERFACE defaults to the interface whose subnet contains ADDRESS."""
+
+_NLMSG_ERROR, _NLMSG_DONE = 2, 3
+_RTM_GETLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 18, 20, 21, 22
+_REQUEST_WITH_ACK, _DUMP, _CREATE_OR_REPLACE = 0x5, 0x300, 0x500
+_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO = 1, 2, 6
+_IFA_F_NODAD, _IFF_RUNNING, _ARPHRD_ETHER = 0x2, 0x40, 1
+
+_Address = IPv4Address | IPv6Address
+
+
+class AddressError(Exception):
+    """The address cannot be held. The arguments are the cause and the fix."""
+
+
+def main() -> None:
+    """Hold the address on the command line until a signal arrives; exit with 1 after an error."""
+    arguments = sys.argv[1:]
+    if {"-h", "--help"}.intersection(arguments):
+        sys.stdout.write(f"{_USAGE}\n")
+        return
+    if len(arguments) not in (1, 2):
+        sys.exit(_USAGE)
+    try:
+        address = _parse(arguments[0])
+        _hold(address, arguments[1] if arguments[1:] else _default_interface(address))
+        return
+    except AddressError as error:
+        cause, hint = error.args
+    except OSError as error:
+        cause = str(error)
+        hint = "check that the interface exists, and that this IP version is enabled on it"
+        if error.errno == errno.EPERM:
+            cause = "this needs the capabilities CAP_NET_ADMIN and CAP_NET_RAW"
+            hint = "run it as root, without the option 'user'; in a container, also grant both"
+    sys.exit(f"supvisors-ip: cannot hold {arguments[0]}: {cause}. Hint: {hint}")
+
+
+def _parse(text: str) -> _Address:
+    hint = "give an unused address of the hosts' subnet, such as 192.0.2.50 or 2001:db8::50"
+    try:
+        address = ip_interface(text).ip
+    except ValueError:
+        raise AddressError("it is not an IP address", hint) from None
+    if address.is_multicast or address.is_unspecified or address.is_loopback:
+        raise AddressError("it is a multicast, loopback or wildcard address", hint)
+    return address
+
+
+def _default_interface(address: _Address) -> str:
+    found = {socket.if_indextoname(i) for i, each, _ in _configured() if address in each.network}
+    if len(found) != 1:
+        cause = f"it is in the subnet of {' and '.join(sorted(found)) or 'no interface'}"
+        raise AddressError(cause, "correct the address, or name the interface after it")
+    return found.pop()
+
+
+def _hold(address: _Address, interface: str) -> None:
+    indexes = {name: index for index, name in socket.if_nameindex()}
+    if (index := indexes.get(interface)) is None:
+        raise AddressError(f"there is no interface {interface}", f"use one of {', '.join(indexes)}")
+    stopped, stop = os.pipe()  # an exception from a second signal would interrupt the removal
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT):
+        signal.signal(number, lambda *_: os.write(stop, b"."))
+    with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as link:
+        link.bind((interface, 0))
+        link.setblocking(False)
+        try:
+            _check(address, index)
+            while True:
+                _change(_RTM_NEWADDR, _CREATE_OR_REPLACE, address, index)
+                with suppress(OSError):  # for example, the queue is full; the next one follows soon
+                    _announce(address, index, link)
+                if select.select([stopped], [], [], _RENEWAL_S)[0]:
+                    return
+                _check(address, index)
+                if not _is_held(address, index):  # another host may have taken over
+                    cause = "it expired while this process was paused, or was removed"
+                    raise AddressError(cause, "check the host's load and its network manager")
+        finally:
+            if _is_held(address, index):
+                _change(_RTM_DELADDR, 0, address, index)
+
+
+def _check(address: _Address, index: int) -> None:
+    """Raise `AddressError` if the address belongs to the host, or the interface does not work."""
+    for owner, each, is_floating in _configured():
+        if each.ip == address and not is_floating:
+            cause = f"it is already configured on {socket.if_indextoname(owner)} of this host"
+            raise AddressError(cause, "choose an address that no host has permanently or by DHCP")
+    (link,) = _netlink(_RTM_GETLINK, 0, struct.pack("4xI8x", index))
+    if not struct.unpack_from("8xI", link)[0] & _IFF_RUNNING:
+        cause = f"{socket.if_indextoname(index)} is down or has no carrier"
+        raise AddressError(cause, "check the cable and the output of 'ip link'")
+
+
+def _is_held(address: _Address, index: int) -> bool:
+    return (index, ip_interface(address.packed), True) in _configured()
+
+
+def _announce(address: _Address, index: int, link: socket.socket) -> None:
+    """Update the neighbours' caches with a gratuitous ARP request or a neighbour advertisement."""
+    interface, _, _, hardware, mac = link.getsockname()
+    if hardware != _ARPHRD_ETHER:
+        return
+    if address.version == 4:  # RFC 5227, section 2.3
+        arp = struct.pack("!HHBBH", hardware, 0x800, 6, 4, 1) + mac + address.packed
+        link.sendto(arp + bytes(6) + address.packed, (interface, 0x806, 0, 0, b"\xff" * 6))
+        return
+    with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as icmp:
+        icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
+        icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
+        # RFC 4861, section 4.4, with the Override flag
+        advertisement = struct.pack("!B3xB3x16sBB6s", 136, 0x20, address.packed, 2, 1, mac)
+        icmp.sendto(advertisement, ("ff02::1", 0, 0, index))
+
+
+def _configured() -> Iterator[tuple[int, IPv4Interface | IPv6Interface, bool]]:
+    """Yield the interface index of each address of this host, the address, and if it floats."""
+    for message in _netlink(_RTM_GETADDR, _DUMP, bytes(8)):
+        family, prefix, index = struct.unpack_from("BB2xI", message)
+        if family in (socket.AF_INET, socket.AF_INET6):
+            values = dict(_records(message[8:], "HH"))
+            each = ip_interface((values.get(_IFA_LOCAL) or values[_IFA_ADDRESS], prefix))
+            preferred_s, valid_s = struct.unpack_from("II", values[_IFA_CACHEINFO])
+            is_short_lived = preferred_s == 0 and valid_s <= LIFETIME_S
+            yield index, each, is_short_lived and prefix == each.max_prefixlen
+
+
+def _change(kind: int, flags: int, address: _Address, index: int) -> None:
+    family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+    # Duplicate address detection would take a second, and fail if the old holder is still there.
+    body = struct.pack("BBBxI", family, address.max_prefixlen, _IFA_F_NODAD, index)
+    for key in (_IFA_LOCAL, _IFA_ADDRESS):  # with both, a removal must match the prefix length too
+        body += struct.pack("HH", 4 + len(address.packed), key) + address.packed
+    _netlink(kind, flags, body + struct.pack("HHII8x", 20, _IFA_CACHEINFO, 0, LIFETIME_S))
+
+
+def _netlink(kind: int, flags: int, body: bytes) -> list[bytes]:
+    """Send a request to the kernel, and return the messages of its response or raise `OSError`."""
+    messages: list[bytes] = []
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
+        kernel.send(struct.pack("IHH8x", 16 + len(body), kind, flags | _REQUEST_WITH_ACK) + body)
+        while True:
+            for found, message in _records(kernel.recv(65536), "IH10x"):
+                if found in (_NLMSG_ERROR, _NLMSG_DONE):
+                    if code := -struct.unpack_from("i", message)[0]:
+                        raise OSError(code, os.strerror(code))
+                    return messages
+                messages.append(message)
+
+
+def _records(data: bytes, header: str) -> Iterator[tuple[int, bytes]]:
+    """Yield the type and the payload of each netlink message or attribute."""
+    while data:
+        length, kind = struct.unpack_from(header, data)
+        yield kind, data[struct.calcsize(header) : length]
+        data = data[(length + 3) & ~3 :]
