@@ -25,6 +25,7 @@ WEB: dict[str, Any] = {
     "distribution": "ALL_INSTANCES",
     "addresses": ["*"],
     "operational_status": "",
+    "failover": "",
     "requires": [],
 }
 CRON = {**WEB, "application_name": "cron", "managed": False}

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.clock import Clock
+from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator, Mastership
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.membership import PeerLimits
@@ -93,7 +94,10 @@ class Parts:
         self.table = Table()
         self.desired = DesiredStates(self.shared, self.table, extra_args)
         self.exchange = DesiredExchange(self.shared, self.coordinator, self.desired, self.table)
-        self._host_instructions = HostInstructions(self.shared, self.coordinator, self.desired)
+        active = ActiveRules(self.shared, self.coordinator, "", lambda _record: None)
+        self._host_instructions = HostInstructions(
+            self.shared, self.coordinator, self.desired, active
+        )
         self.instructions = Instructions()
         for address in self.addresses:
             self.addresses.put(address, AddressState.RUNNING)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from supvisors.domain.model import ApplicationRule, ProcessRule, is_label
+from supvisors.domain.runs import GroupRule
 
 _DEFAULT_APPLICATION = ApplicationRule()
 _DEFAULT_PROCESS = ProcessRule()
@@ -33,6 +34,10 @@ class FixedRules:
             self._applications.setdefault(namespec.partition(":")[0], ApplicationRule())
         self.applications = () if has_patterns else tuple(self._applications)
         self.patterns = tuple(f"^{name}$" for name in self._applications if has_patterns)
+        self.group_rules = [
+            GroupRule(f"^{name}$" if has_patterns else name, has_patterns, bool(rule.failover))
+            for name, rule in self._applications.items()
+        ]
         entries = {entry for rule in self._processes.values() for entry in rule.addresses}
         self.labels = sorted(entry[1:] for entry in entries if is_label(entry))
 

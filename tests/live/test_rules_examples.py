@@ -36,7 +36,7 @@ def _examples() -> Iterator[tuple[str, str]]:
         yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
     yield "demo", shop.RULES.format(database="beta, gamma, alpha", printer="alpha")
-    written = with_example(starter_rules({"mine": ["mine_0", "mine_1"]})).decode()
+    written = with_example(starter_rules(["mine"])).decode()
     yield "init", re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", written)  # as it instructs
 
 
@@ -126,6 +126,8 @@ class Example:
             above = program.getprevious()
             if above is not None and above.tag is etree.Comment and "No failover" in above.text:
                 self.marked |= {f"{group}:{name}" for name in names}
+        for element in etree.fromstring(text.encode()).iter("failover"):
+            self.groups.setdefault(_group_name(element.getparent()), []).append("unlisted")
         self.services = {
             f"{group}:{name}"
             for group, names in self.groups.items()

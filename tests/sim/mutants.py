@@ -147,6 +147,7 @@ def with_rules(
             self._rules = rules
             self.applications = rules.applications
             self.patterns = rules.patterns
+            self.group_rules = rules.group_rules
             self.labels = rules.labels
 
         def is_managed(self, application: str) -> bool:

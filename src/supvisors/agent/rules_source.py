@@ -17,6 +17,7 @@ from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.domain.notice import Notice
+from supvisors.domain.runs import GroupRule
 from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
 from supvisors.rules.changes import changes
 from supvisors.rules.table import BYTES_MAX
@@ -52,6 +53,10 @@ class _LimitedRules:
     @property
     def labels(self) -> Iterable[str]:
         return self.stored.labels
+
+    @property
+    def group_rules(self) -> Iterable[GroupRule]:
+        return self.stored.group_rules
 
     def is_managed(self, application: str) -> bool:
         return self.stored.is_managed(application)

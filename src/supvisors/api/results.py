@@ -327,13 +327,14 @@ class _RuleBody(TypedDict):
 class ApplicationRuleBody(_RuleBody):
     """The rules of an application. The keys are the element names of the rules file.
 
-    `restart_limit` is -1 if there is no limit.
+    `restart_limit` is -1 if there is no limit. `failover` is empty if it is not set.
     """
 
     starting_strategy: str
     distribution: str
     addresses: list[str]
     operational_status: str
+    failover: str
 
 
 class ProcessRuleBody(_RuleBody):

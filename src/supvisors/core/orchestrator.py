@@ -122,7 +122,7 @@ class Orchestrator:
             shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
         )
         self._instructions = HostInstructions(
-            shared, coordinator, self.desired, lambda: rules.digest, self.slots.is_allowed
+            shared, coordinator, self.desired, rules, self.slots.is_allowed
         )
         self.reconciler = Reconciler(shared, self._table, self._hosts, self.slots)
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.reconciler)

@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 from supvisors.core.protocol.records import RulesRecord
 from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.runs import GroupRule
 
 _NO_APPLICATION_RULE: Final = ApplicationRule()
 _NO_PROCESS_RULE: Final = ProcessRule()
@@ -31,6 +32,10 @@ class RuleBook(Protocol):
     def labels(self) -> Iterable[str]:
         """The labels that the rules use, without `@`."""
 
+    @property
+    def group_rules(self) -> Iterable[GroupRule]:
+        """All names and patterns of applications, in the form that the plugin needs."""
+
     def is_managed(self, application: str) -> bool:
         """Return whether a name or a pattern in the rules matches an application."""
 
@@ -45,6 +50,7 @@ class _NoRules:
     applications = ()
     patterns = ()
     labels = ()
+    group_rules = ()
 
     def is_managed(self, application: str) -> bool:
         return False

@@ -10,9 +10,10 @@ import bisect
 import math
 import re
 import warnings
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Final
+from typing import Final, Generic, TypeVar
 
 #: The process groups of Supvisors itself. Only supervisord manages them, and no rule matches them.
 OWN_GROUPS: Final = {
@@ -32,6 +33,8 @@ _STEPS_MAX: Final = math.comb(NAME_LENGTHS_MAX[-1] + 4, 4)
 _TOKENS_PER_STEP: Final = 20
 #: A pattern is rejected if it could need more steps for a name of this length.
 NAME_LENGTH_MIN: Final = 64
+#: The most names whose best pattern is remembered. Other hosts can report any number of names.
+CACHED_NAMES_MAX: Final = 50_000
 HINT: Final = (
     "Use a Python regular expression without backreferences or repeated groups, and with at most "
     rf"{REPETITIONS_MAX} of *, + and {{, for example: ^web_\d+$"
@@ -44,6 +47,7 @@ _TOKEN: Final = re.compile(
     re.DOTALL,
 )
 _BACKREFERENCE: Final = re.compile(r"\\[1-9]|\(\?P=|\(\?\(")
+_Value = TypeVar("_Value")
 
 
 class PatternError(ValueError):
@@ -69,6 +73,31 @@ class Pattern:
     def matches_whole(self, name: str) -> bool:
         """Return whether the pattern matches a name from its first to its last character."""
         return len(name) <= self._name_length_max and self._regex.fullmatch(name) is not None
+
+
+class Matcher(Generic[_Value]):
+    """Finds the pattern that matches the longest text in a name, and caches the result.
+
+    Of patterns that match equally long texts, the first in alphabetical order wins.
+    """
+
+    def __init__(self, values: Mapping[str, _Value]) -> None:
+        self._patterns = [(compile_pattern(text), values[text]) for text in sorted(values)]
+        self._cached = lru_cache(maxsize=CACHED_NAMES_MAX)(self._search)
+
+    def find(self, name: str) -> _Value | None:
+        """Return the value of the best pattern for a name, or None if no pattern matches."""
+        return self._cached(name) if self._patterns else None
+
+    def _search(self, name: str) -> _Value | None:
+        best = None
+        longest = -1
+        for pattern, value in self._patterns:
+            length = pattern.matched_length(name)
+            if length is not None and length > longest:
+                best = value
+                longest = length
+        return best
 
 
 @lru_cache(maxsize=1024)

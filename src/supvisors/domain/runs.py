@@ -288,6 +288,15 @@ class Instruction:
 
 
 @dataclass(frozen=True, slots=True)
+class GroupRule:
+    """The name or pattern of an `<application>` element, and whether it has `failover`."""
+
+    text: str
+    is_pattern: bool
+    has_failover: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Instructions:
     """The desired state that an agent passes to its plugin. Each update replaces the last one.
 
@@ -304,6 +313,8 @@ class Instructions:
             needs them because it starts a new group before the agent knows its name.
         silent_ms: 0 while the host has a master. Otherwise it is at least 1, and gives how long the
             host has been out of contact with a majority of the directors.
+        group_rules: `autostart` skips a group if the rule that applies to it has `failover`.
+        has_stored_rules: the active rules are the cluster's, so the rules files do not apply.
     """
 
     timestamp: int = 0
@@ -313,3 +324,5 @@ class Instructions:
     rules_digest: str = ""
     unchecked_patterns: tuple[str, ...] = ()
     silent_ms: int = 0
+    group_rules: tuple[GroupRule, ...] = ()
+    has_stored_rules: bool = False

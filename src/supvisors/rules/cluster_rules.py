@@ -11,8 +11,8 @@ import hashlib
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property, lru_cache
-from typing import Final, Generic, TypeVar
+from functools import cached_property
+from typing import Final
 
 from supvisors.domain.model import (
     ApplicationRule,
@@ -22,40 +22,13 @@ from supvisors.domain.model import (
     application_index,
     is_label,
 )
-from supvisors.domain.patterns import OWN_GROUPS, compile_pattern
+from supvisors.domain.patterns import OWN_GROUPS, Matcher, compile_pattern
+from supvisors.domain.runs import GroupRule
 from supvisors.rules.addresses import is_name
 
 HEX_DIGITS: Final = 12
-#: The most names whose best pattern is remembered. Other hosts can report any number of names.
-CACHED_NAMES_MAX: Final = 50_000
 _NO_APPLICATION_RULE: Final = ApplicationRule()
 _NO_PROCESS_RULE: Final = ProcessRule()
-_Value = TypeVar("_Value")
-
-
-class _Matcher(Generic[_Value]):
-    """Finds the pattern that matches the longest text in a name, and caches the result.
-
-    Of patterns that match equally long texts, the first in alphabetical order wins.
-    """
-
-    def __init__(self, values: Mapping[str, _Value]) -> None:
-        self._patterns = [(compile_pattern(text), values[text]) for text in sorted(values)]
-        self._cached = lru_cache(maxsize=CACHED_NAMES_MAX)(self._search)
-
-    def find(self, name: str) -> _Value | None:
-        """Return the value of the best pattern for a name, or None if no pattern matches."""
-        return self._cached(name) if self._patterns else None
-
-    def _search(self, name: str) -> _Value | None:
-        best = None
-        longest = -1
-        for pattern, value in self._patterns:
-            length = pattern.matched_length(name)
-            if length is not None and length > longest:
-                best = value
-                longest = length
-        return best
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,8 +81,8 @@ class ManagedApplication:
         return {each.text: each for each in self.programs if not each.is_pattern}
 
     @cached_property
-    def _matcher(self) -> _Matcher[Program]:
-        return _Matcher({each.text: each for each in self.programs if each.is_pattern})
+    def _matcher(self) -> Matcher[Program]:
+        return Matcher({each.text: each for each in self.programs if each.is_pattern})
 
 
 @dataclass(frozen=True)
@@ -132,6 +105,10 @@ class ClusterRules:
     def declared(self) -> tuple[ManagedApplication, ...]:
         """All `<application>` elements: those with a name, then those with a pattern."""
         return (*self.applications.values(), *self.patterns.values())
+
+    @property
+    def group_rules(self) -> list[GroupRule]:
+        return [GroupRule(a.name, a.is_pattern, bool(a.rule.failover)) for a in self.declared]
 
     def application_of(self, name: str) -> ManagedApplication | None:
         """Return the element that applies to a group, or None. A name wins over all patterns."""
@@ -157,8 +134,8 @@ class ClusterRules:
         return rule
 
     @cached_property
-    def _matcher(self) -> _Matcher[ManagedApplication]:
-        return _Matcher(self.patterns)
+    def _matcher(self) -> Matcher[ManagedApplication]:
+        return Matcher(self.patterns)
 
     @cached_property
     def address_entries(self) -> frozenset[str]:

@@ -9,6 +9,7 @@ from supvisors.domain.patterns import compile_pattern
 from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     ExecutionId,
+    GroupRule,
     HealthState,
     Instruction,
     Instructions,
@@ -19,7 +20,7 @@ from supvisors.domain.runs import (
     RunCommand,
 )
 
-T = TypeVar("T", Run, RunCommand, ExecutionId, Instruction, Instructions)
+T = TypeVar("T", Run, RunCommand, ExecutionId, GroupRule, Instruction, Instructions)
 
 #: Leaves room for higher numbers within the 63 bits that agents accept.
 _NUMBER_MAX: Final = 2**63 - 2**32
@@ -64,17 +65,21 @@ def execution_from_json(content: Any) -> ExecutionId:
 
 def instructions_from_json(content: Any) -> Instructions:
     """Parse the desired state that an agent sends its plugin; raise ValueError if invalid."""
-    programs = _object(content).get("programs", [])
-    if not isinstance(programs, list):
-        raise ValueError("'programs' is not a list")
+    programs = _objects(Instruction, _object(content), "programs")
+    rules = _objects(GroupRule, content, "group_rules")
     groups = _strings(content, "unchecked_groups")
     patterns = _strings(content, "unchecked_patterns")
-    for pattern in patterns:
+    for pattern in (*patterns, *(each.text for each in rules if each.is_pattern)):
         compile_pattern(pattern)
-    parsed = tuple(_build(Instruction, _object(each)) for each in programs)
-    return _build(
-        Instructions, content, programs=parsed, unchecked_groups=groups, unchecked_patterns=patterns
-    )
+    unchecked = {"unchecked_groups": groups, "unchecked_patterns": patterns}
+    return _build(Instructions, content, programs=programs, group_rules=rules, **unchecked)
+
+
+def _objects(kind: type[T], content: dict[str, Any], key: str) -> tuple[T, ...]:
+    values = content.get(key, [])
+    if not isinstance(values, list):
+        raise ValueError(f"'{key}' is not a list")
+    return tuple(_build(kind, _object(each)) for each in values)
 
 
 def _strings(content: dict[str, Any], key: str) -> tuple[str, ...]:

@@ -12,13 +12,13 @@ asks before each start, reports what happens to the processes, and publishes `ta
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 from itertools import filterfalse, islice
 from typing import Any, Final, Literal
 
-from supvisors.domain.patterns import OWN_GROUPS, Pattern, compile_pattern
+from supvisors.domain.patterns import OWN_GROUPS, Matcher, Pattern, compile_pattern
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     HOST_FAILURES_MAX,
@@ -26,6 +26,7 @@ from supvisors.domain.runs import (
     STABLE_S,
     CheckOutcome,
     ExecutionId,
+    GroupRule,
     HealthState,
     Instruction,
     Instructions,
@@ -62,6 +63,8 @@ class Rejection(Enum):
     UNCHECKED = auto()
     #: The program is self-fenced, and the start is not the master's.
     SELF_FENCED = auto()
+    #: The program's application has `failover`, so its `autostart` is ignored.
+    FAILOVER = auto()
     NO_LEASE = auto()
     #: The master's `self_fence` differs from this host's.
     OTHER_RULES = auto()
@@ -96,6 +99,8 @@ class RunTracker:
         self._instructions: dict[str, Instruction] = {}
         self._unchecked_groups: tuple[str, ...] = ()
         self._unchecked_patterns: list[Pattern] = []
+        self.has_stored_rules = False
+        self.set_group_rules(())
         self._reports: dict[str, ProgramReport] = {}
         self._changed: dict[str, None] = {}
         #: The highest run ID of any program whose report was dropped.
@@ -175,6 +180,8 @@ class RunTracker:
         self._may_override_stops = instructions.may_override_stops
         self._unchecked_groups = instructions.unchecked_groups
         self._unchecked_patterns = list(map(compile_pattern, instructions.unchecked_patterns))
+        self.has_stored_rules = instructions.has_stored_rules
+        self.set_group_rules(instructions.group_rules)
         self._managed_stops = None
         if not instructions.silent_ms:
             self._silent_since_s = None
@@ -194,6 +201,12 @@ class RunTracker:
             if is_reload and not previous.get(namespec, _NO_INSTRUCTION).counts_failures:
                 self._keep_restart_limit(namespec)
             self._refresh_health(namespec)
+
+    def set_group_rules(self, rules: Sequence[GroupRule]) -> None:
+        """Set which groups have `failover`; raise ValueError if a pattern is invalid."""
+        self._failover_by_pattern = Matcher({r.text: r.has_failover for r in rules if r.is_pattern})
+        self._failover_by_name = {r.text: r.has_failover for r in rules if not r.is_pattern}
+        self._failover_by_name.update(dict.fromkeys(OWN_GROUPS, False))
 
     def _keep_restart_limit(self, namespec: str) -> None:
         """Keep a program at its limit of health restarts when new rules make it a service.
@@ -273,6 +286,9 @@ class RunTracker:
         self._autostart_handled.add(namespec)
         if rejection := self._obstacle(namespec):
             return rejection
+        group = namespec.partition(":")[0]
+        if self._failover_by_name.get(group, self._failover_by_pattern.find(group)):
+            return Rejection.FAILOVER
         instruction = self.instruction(namespec)
         if instruction.self_fence_s:
             return Rejection.SELF_FENCED

@@ -86,6 +86,7 @@ APPLICATION_WORDS = {
     "distribution": "ALL_INSTANCES",
     "addresses": ["*"],
     "operational_status": "",
+    "failover": "",
     "requires": [],
 }
 
@@ -117,6 +118,7 @@ def test_unmanaged_application_has_the_default_rule() -> None:
         "distribution": "ALL_INSTANCES",
         "addresses": ["*"],
         "operational_status": "",
+        "failover": "",
         "requires": [],
     }
 

@@ -22,6 +22,7 @@ from supvisors.core.reconciler.model import Reason
 from supvisors.domain.model import (
     AddressState,
     ConciliationStrategy,
+    Distribution,
     ExtraArgs,
     ProcessRule,
     ProcessState,
@@ -224,11 +225,15 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
 
 def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
     """Keep processes that run on too many hosts on `address`, and stop them everywhere else."""
-    names = _names(lookup.processes(context.view, named))
+    statuses = lookup.processes(context.view, named)
     lookup.check_address(context.addresses, address)
-    targets = tuple(name for name in names if name in context.view.conflicts)
+    targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
     if not targets:
         raise CommandRejectedError("FAILED", rejections.not_in_conflict(named))
+    distribution = context.rules.application(statuses[0].application_name).distribution
+    is_there = [address in each.addresses for each in statuses if each.addresses]
+    if distribution is Distribution.SINGLE_INSTANCE and any(is_there) and not all(is_there):
+        return move_process(context, named, address, wait)  # or the application would be split
     lookup.check_master(context.view)
     return _request("keep", wait, names=targets, address=address)
 

@@ -56,6 +56,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> results.App
         "distribution": rule.distribution.name,
         "addresses": list(rule.addresses),
         "operational_status": rule.operational_status,
+        "failover": str(rule.failover or ""),
         "requires": list(rule.requires),
     }
 

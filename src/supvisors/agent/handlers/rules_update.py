@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Final
 
@@ -17,6 +19,7 @@ from supvisors.core.protocol.inputs import MasterRequest, RequestId
 from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
+from supvisors.domain.model import Distribution, ProcessStatus
 
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
@@ -79,7 +82,7 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
     view = context.view
     held = _held(view)
     starting = []
-    conflicting = []
+    conflicting: dict[str, list[ProcessStatus]] = {}
     for status in view.processes:
         group = status.application_name
         name = status.process_name
@@ -95,18 +98,35 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
             is_new = any((namespec, host.address_name) in held for host in view.addresses)
         if is_new and not status.addresses:
             starting.append(namespec)
-        elif is_single and not was_single and len(status.addresses) > 1:
-            conflicting.append(namespec)
+        elif is_single and len(status.addresses) > 1:
+            conflicting.setdefault(group, []).append(status)
     if starting:
         yield f"these programs will now start automatically: {_names(starting)}"
-    if conflicting:
-        yield f"these programs run on several hosts, and will be in conflict: {_names(conflicting)}"
+    for group, statuses in conflicting.items():
+        yield (
+            "these programs run on several hosts, and will be in conflict: "
+            f"{_names(list(map(lookup.name_of, statuses)))}. Hint: to keep one copy of each, apply "
+            f"the rules and run: {_keep_command(view, new, group, statuses)}"
+        )
     groups = {status.application_name for status in view.processes}
     managed = filter(context.rules.is_managed, groups)
     if removed := sorted(group for group in managed if not new.is_managed(group)):
         yield f"these applications lose their rules, including failover: {_names(removed)}"
     if unknown := sorted(set(new.applications) - groups):
         yield f"no host has a group or program for these applications: {_names(unknown)}"
+
+
+def _keep_command(
+    view: ClusterView, new: RuleBook, group: str, conflicts: list[ProcessStatus]
+) -> str:
+    """Return the shell command that keeps a group's copies on the host that has most of them."""
+    statuses = lookup.processes(view, f"{group}:*")
+    host = Counter(name for each in statuses for name in each.addresses).most_common(1)[0][0]
+    kept = {f"{group}:*" if any(each.process_name == group for each in statuses) else group: host}
+    is_together = new.application(group).distribution is Distribution.SINGLE_INSTANCE
+    if not is_together and any(host not in each.addresses for each in conflicts):
+        kept = {lookup.name_of(each): each.addresses[0] for each in conflicts}
+    return "; ".join(f"supvisors conciliate --keep {shlex.join((kept[n], n))}" for n in kept)
 
 
 def _held(view: ClusterView) -> set[tuple[str, str]]:

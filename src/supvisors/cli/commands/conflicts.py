@@ -60,7 +60,7 @@ def conciliate(
             show_default=False,
             help=f"{', '.join(STRATEGIES)}. "
             "The default is conciliation_strategy in [supvisors]. "
-            "With --keep, the name of the program.",
+            "With --keep, the name of the program or application.",
             autocompletion=lambda: STRATEGIES,
         ),
     ] = "",
@@ -73,8 +73,8 @@ def conciliate(
     A conflict is a program that runs on several hosts although its rule allows only one copy, for
     example after a network partition. 'supvisors status --conflicts' lists them.
 
-    'supvisors conciliate --keep HOST NAME' resolves the conflict of one program. It keeps the copy
-    on HOST and waits until the other copies have stopped.
+    'supvisors conciliate --keep HOST NAME' resolves the conflicts of one program or application. It
+    keeps the copies on HOST and waits until the other copies have stopped.
 
     A strategy applies to all current conflicts. Check first which copy is in service:
     'supvisors status' shows the uptimes, and 'supvisors what-if conciliate STRATEGY' shows which

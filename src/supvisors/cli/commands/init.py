@@ -243,8 +243,7 @@ def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> Fil
         problem = f"the rules file {file} is missing"
         raise CommandError(problem, "copy it from another host of the cluster")
     if before is None:
-        groups = {g: names for g, names in setup.reading.processes.items() if g != EXAMPLE_GROUP}
-        rules = starter_rules(groups)
+        rules = starter_rules([each for each in setup.reading.processes if each != EXAMPLE_GROUP])
         return FileChange(file, None, with_example(rules) if example else rules)
     if _valid_rules(file, None).is_managed(EXAMPLE_GROUP) or not example:
         return None

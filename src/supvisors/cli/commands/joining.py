@@ -324,7 +324,7 @@ def _digest(files: dict[str, bytes], welcome: Welcome, target: KeyTarget) -> str
 def _warn_of_autostart(setup: HostSetup, files: list[str]) -> None:
     rules = examine_rules(files[0], None, *files[1:]).rules
     for section, group in setup.reading.autostarted:
-        if rules is not None and rules.is_managed(group):
+        if rules is not None and rules.is_managed(group) and not rules.application(group).failover:
             print_notice(
                 f"the cluster manages {group}, but this supervisord also starts it, so it can run "
                 f"twice. Hint: set autostart = false in [{section}]"

@@ -51,6 +51,7 @@ _DEFAULTS: Final = {
 }
 #: The elements of an application that have no column, and their default values.
 _APPLICATION_DEFAULTS: Final = {
+    "failover": "",
     "restart_limit": NO_LIMIT,
     "distribution": "ALL_INSTANCES",
     "addresses": ["*"],

@@ -187,7 +187,7 @@ class _Application:
             return
         own = [*self._own_causes(name)]
         yield from own
-        if self._has_autostart and not own:
+        if self._has_autostart and not own and not rule.has_failover:
             problem = (
                 f"{self.name} has a program with autostart = true: every host starts its own copy, "
                 "and Supvisors treats the extra copies as a conflict, not as standbys"

@@ -300,7 +300,8 @@ def check_rules_files(
 
 def _autostarted_without_lease(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     for (section, group), names in reading.autostarted.items():
-        if any(rules.process(group, name).self_fence for name in names):
+        is_fenced = any(rules.process(group, name).self_fence for name in names)
+        if is_fenced and not rules.application(group).failover:
             value = value_of(reading, section, "autostart")
             problem = (
                 "this program has self_fence in the rules, but a new supervisord would start it "
@@ -312,7 +313,7 @@ def _autostarted_without_lease(reading: ParsedConf, rules: ClusterRules) -> Iter
 
 def _autostarted(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     for section, group in reading.autostarted:
-        if rules.is_managed(group):
+        if rules.is_managed(group) and not rules.application(group).failover:
             value = value_of(reading, section, "autostart")
             problem = (
                 f"the rules file manages {group}, but supervisord also starts this program "

@@ -1,12 +1,11 @@
 """The text of the rules file that `supvisors init` writes.
 
-The user's own programs appear only in comments. If the rules named a program that supervisord
-starts on every host, its copies would be in conflict as soon as a second host joined.
+The user's own programs appear only in comments, because some may be meant to run on every host.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 from xml.sax.saxutils import quoteattr
 
@@ -21,37 +20,22 @@ _HEAD: Final = """\
 
   To put a program under failover, so that the cluster runs exactly one copy of it:
 
-    1. Give each host that may run it the same [program:NAME] section, with autostart = false.
-       Otherwise every supervisord starts its own copy, and Supvisors reports a conflict.
-    2. Run 'supvisors cluster update'. It stops the programs whose sections you changed.
-    3. Add an <application> element below, or remove the comment markers around one.
-    4. Run 'supvisors rules apply' and confirm the changes.
-       If 'supvisors status' still shows the program as STOPPED, run 'supvisors start NAME'.
+    1. Define it in Supervisor's configuration on each host that may run it.
+    2. Add an <application> element below, or remove the comment markers around one.
+       The value 'together' keeps its programs on one host, and 'spread' distributes them.
+    3. Run 'supvisors rules apply'. If copies already run on several hosts, it prints the
+       command that keeps one.
 
   'supvisors check' lists the programs whose rules prevent a failover, and
   'supvisors what-if loss HOST' shows what the loss of a host would do.
 -->
 <root>
 
-  <!-- A program that refers to this model starts automatically on one host. If that host is
-       lost or shut down, or the program keeps failing there, Supvisors starts it on another
-       host. The attempts continue until the program works or you stop it. -->
-  <model name="failover">
-    <start_sequence>1</start_sequence>
-    <running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
-  </model>
-
 """
 EXAMPLE_RULES: Final = """\
-  <!-- The example application. If either program fails or its host is lost, both start again,
-       the database first. -->
+  <!-- The example application. Both programs run on one host, and the database starts first. -->
   <application name="example">
-    <start_sequence>1</start_sequence>
-    <running_failure_strategy>RESTART_APPLICATION</running_failure_strategy>
-    <program name="example_db">
-      <start_sequence>1</start_sequence>
-      <required>true</required>
-    </program>
+    <failover>together</failover>
     <program name="example_web">
       <start_sequence>2</start_sequence>
     </program>
@@ -61,9 +45,9 @@ EXAMPLE_RULES: Final = """\
 _END: Final = "</root>"
 
 
-def starter_rules(groups: Mapping[str, Sequence[str]]) -> bytes:
-    """Return a rules file with a disabled failover rule for each group and its processes."""
-    rules = [_disabled_rule(*each) for each in (groups or {"myapp": ["myapp"]}).items()]
+def starter_rules(groups: Sequence[str]) -> bytes:
+    """Return a rules file with a disabled failover rule for each group."""
+    rules = map(_disabled_rule, groups or ["myapp"])
     return f"{_HEAD}{''.join(rules)}{_END}\n".encode()
 
 
@@ -73,13 +57,9 @@ def with_example(rules: bytes) -> bytes:
     return before + EXAMPLE_RULES.encode() + end + after
 
 
-def _disabled_rule(group: str, processes: Sequence[str]) -> str:
-    lines = [f"<application name={_quoted(group)}>", "  <start_sequence>1</start_sequence>"]
-    lines += [
-        f"  <program name={_quoted(name)}><reference>failover</reference></program>"
-        for name in processes
-    ]
-    return "".join(f"  {line}\n" for line in ("<!--", *lines, "</application>", "-->")) + "\n"
+def _disabled_rule(group: str) -> str:
+    rule = f"<application name={_quoted(group)}><failover>together</failover></application>"
+    return f"  <!--\n  {rule}\n  -->\n\n"
 
 
 def _quoted(name: str) -> str:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.orchestration.explain import describe
@@ -61,11 +62,11 @@ class HostInstructions:
         shared: Shared,
         coordinator: Coordinator,
         desired: DesiredStates,
-        rules_digest: Callable[[], str] = lambda: "",
+        rules: ActiveRules,
         is_allowed: Callable[[str, str], bool] = lambda _namespec, _host: True,
     ) -> None:
         self._is_allowed = is_allowed
-        self._rules_digest = rules_digest
+        self._rules = rules
         self._addresses = shared.addresses
         self._local = shared.addresses.local
         self._labels = shared.labels
@@ -113,11 +114,16 @@ class HostInstructions:
             is_trusted = self._directors.is_trusted(self._local.name)
             programs = tuple(self._instructions.values())
             unchecked = self._processes.rules if self._directors.is_member else NO_RULES
-            groups = tuple(unchecked.applications)
-            digest = self._rules_digest() or "none"
-            patterns = tuple(unchecked.patterns)
             instructions = Instructions(
-                timestamp, is_trusted, programs, groups, digest, patterns, self._silent_ms()
+                timestamp,
+                is_trusted,
+                programs,
+                tuple(unchecked.applications),
+                self._rules.digest or "none",
+                tuple(unchecked.patterns),
+                self._silent_ms(),
+                tuple(self._processes.rules.group_rules),
+                has_stored_rules=bool(self._rules.stored.timestamp),
             )
             self._outbox.emit(InstructPlugin(instructions))
         self._stop_runs()

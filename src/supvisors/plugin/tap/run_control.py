@@ -22,6 +22,7 @@ from supvisors.domain.runs import CheckOutcome, ExecutionId, Instructions, RunCo
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
 from supvisors.plugin.causes import BY_SELF_FENCE
 from supvisors.plugin.command_line import without_command_line
+from supvisors.plugin.failover_rules import read_group_rules
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.notify_socket import NotifySocket
 from supvisors.plugin.own_instance import state_dir_conflict
@@ -148,6 +149,9 @@ class RunControl:
         if is_first:
             stops = self.files.local_stops()
             self.tracker.restore(self.files.take_ended_runs(), stops)
+        if not self.tracker.has_stored_rules:
+            with suppress(OSError, ValueError, SyntaxError):  # the agent reports the error
+                self.tracker.set_group_rules(read_group_rules(options.supvisors.effective))
 
     def end(self, *, is_last: bool) -> None:
         """Kill leftover process groups after supervisord has stopped all its programs.
@@ -347,6 +351,8 @@ class RunControl:
             )
         elif rejection is Rejection.SELF_FENCED:
             self._guard.log("info", f"autostart of {hooks.namespec} is skipped: it has self_fence")
+        elif rejection is Rejection.FAILOVER:
+            self._guard.log("info", f"autostart of {hooks.namespec} is skipped: it has failover")
         elif rejection is Rejection.UNCHECKED:
             why = "only the master knows whether a new managed program should run on a member"
             self._guard.log("info", f"autostart of {hooks.namespec} is skipped: {why}")
