@@ -100,6 +100,10 @@ def _check_other_programs(cluster: Cluster, report: Report) -> None:
     """Check that agents touch an unmanaged program, or a forbidden host, only on request."""
     allowed = {(slot.program, host) for slot in cluster.slots for host in slot.hosts}
     for run in cluster.history.runs:
+        rule = cluster.configuration.programs.get(run.program)
+        if run.origin is Origin.AUTOSTART and rule is not None and rule.has_failover:
+            detail = f"autostart began {run}, although it has failover"
+            report.add(Violation(Property.CAUSE, "outside-rules", run.start_s, detail))
         if (run.program, run.host) in allowed:
             continue
         is_managed = run.program in cluster.configuration.programs

@@ -118,6 +118,12 @@ def test_stopping_an_application_for_a_host_wrongly_declared_lost_is_a_violation
     assert "cause/stop" in history.violations()
 
 
+def test_autostart_of_a_program_with_failover_is_a_violation() -> None:
+    history = Builder({DB: rule(has_failover=True)})
+    history.run(DB, "alpha", 1, origin=Origin.AUTOSTART)
+    assert history.violations() == {"cause/outside-rules"}
+
+
 def test_agent_leaves_unmanaged_programs_and_forbidden_hosts_alone() -> None:
     history = Builder({DB: rule(addresses=("alpha",))})
     history.run(DB, "alpha", 1)

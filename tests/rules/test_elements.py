@@ -100,6 +100,7 @@ BAD = {
     "restart_limit": ["", "-1", "1001", "none", "2.5"],
     "self_fence": ["", "-1", "3601", "30s"],
     "identifiers": ["", "alpha beta"],
+    "failover": ["", "true", "TOGETHER"],
     "distributed": ["", "no"],
     "distribution": ["", "single_node", "true"],
     "operational_status": [""],
@@ -138,7 +139,7 @@ def test_required_is_applied_with_a_start_sequence() -> None:
 def test_every_element_has_valid_and_invalid_test_cases(row: Any) -> None:
     assert row.name in BAD
     known = {element for element, *_ in (*OF_A_PROGRAM, *OF_AN_APPLICATION)}
-    assert row.name in known | {"reference"}
+    assert row.name in known | {"reference", "failover"}
 
 
 @pytest.mark.parametrize(

@@ -112,7 +112,7 @@ class Supervisord:
         )
         self.tap.asks_before_restart = True
         self.runs = self.tap.runs
-        self.runs.instruct(files.instructions)
+        self.runs.instruct(_with_rules_file(files.instructions, workload))
         self.runs.restore(files.ended_runs, files.local_stops)
         files.ended_runs = ()
         for namespec, run in orphans.items():
@@ -627,3 +627,9 @@ class Supervisord:
         )
         self._record_health(key)
         self._append(record, before)
+
+
+def _with_rules_file(saved: Instructions, workload: Workload) -> Instructions:
+    """Add what the plugin reads from the rules file when supervisord starts."""
+    from_file = replace(saved, group_rules=tuple(workload.rules.group_rules))
+    return saved if saved.has_stored_rules else from_file

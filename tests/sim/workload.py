@@ -28,6 +28,8 @@ Autorestart = Literal["never", "unexpected", "always", "random"]
 FIRST_FULL_SEED: Final = 3000
 #: The first seed that also generates lasting faults, restart limits and changes of the rules.
 FIRST_RECOVERY_SEED: Final = 5000
+#: The first seed that also generates `failover`, `apart` and `scale`.
+FIRST_FAILOVER_SEED: Final = 10000
 #: The digest of the rules file that contains `Workload.edited_rules`.
 EDITED: Final = "edited"
 #: The strategies that every seed draws from. Adding one would change what recorded seeds replay.

@@ -28,6 +28,7 @@ from tests.sim.director_changes import DirectorChanges
 from tests.sim.durability import Durability
 from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.expected_state import conflicts, differences, unexplained, unfinished
+from tests.sim.failover import with_failover
 from tests.sim.failure_detection import ISOLATED_STATES
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
 from tests.sim.floods import with_flood
@@ -180,7 +181,8 @@ class World:
         rng = Random(f"site of {seed}")
         workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
         workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
-        return with_recovery(with_health(with_placements(workload, self.plan, seed), seed), seed)
+        workload = with_failover(with_placements(workload, self.plan, seed), seed)
+        return with_recovery(with_health(workload, seed), seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(

@@ -9,6 +9,7 @@ import typer
 
 from supvisors.api.results import ControlBody
 from supvisors.cli.command_table import top_level
+from supvisors.base.plain_text import printable
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import (
@@ -237,7 +238,7 @@ def _run(agent: AgentClient, call: partial[ControlBody], name: str, as_json: boo
     outcome = with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
     for note in outcome["notes"]:
         print_error(f"note: {note}")
-    print_result(call.func.__name__, True, outcome["message"], as_json)
+    print_result(call.func.__name__, True, printable(outcome["message"]), as_json)
 
 
 def check_start_selection(
