@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.base.releases import stable_path
+from supvisors.cli.setup.floating_ip import floating_ip_warnings, stored_rules
 from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
@@ -91,15 +92,19 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
         *_missing_log_directory(reading, usable),
         *directory_check.check_logfile(usable, where),
     )
-    rules_findings = RulesFindings(None, (), ())
+    stored = stored_rules(usable.state_dir)
+    rules_findings = RulesFindings(
+        None, (), tuple(floating_ip_warnings(reading, stored or ClusterRules()))
+    )
     if usable.has_rules_files:
         try:
             files = read_configured_files(usable, where)
         except ConfigError as error:
             rules_findings = RulesFindings(None, error.problems, ())
         else:
-            names = _host_names(reading, usable, invalid)
-            rules_findings = check_rules_files(files, reading, names, settings, usable)
+            rules_findings = check_rules_files(
+                files, reading, _host_names(reading, usable, invalid), settings, usable, stored
+            )
     # A supervisord that runs as root raises the hard limit of open files to `minfds`.
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
@@ -268,6 +273,7 @@ def check_rules_files(
     names: Sequence[str] | None,
     settings: Settings | None = None,
     usable: Settings | None = None,
+    stored: ClusterRules | None = None,
 ) -> RulesFindings:
     """Parse and check the contents of rules files.
 
@@ -275,6 +281,7 @@ def check_rules_files(
         names: the host names, or None if they are unknown.
         settings: None if they are unknown or invalid.
         usable: the settings with defaults for the invalid options.
+        stored: the rules that override these files, which are outdated on most hosts.
     """
     try:
         rules, warnings = parse_files(
@@ -295,6 +302,7 @@ def check_rules_files(
         )
         warnings += in_file_order((*mismatches, *found.warnings))
         warnings += (*_autostarted(reading, rules), *check_command_warnings(reading, rules))
+        warnings += tuple(floating_ip_warnings(reading, stored or rules))
     return RulesFindings(None if errors else rules, errors, warnings)
 
 

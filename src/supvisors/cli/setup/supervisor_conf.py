@@ -75,6 +75,7 @@ class ParsedConf:
         http_sections: the options of the Supvisors HTTP server and its hooks, by section.
         checks: the options of each `[supvisors_check:NAME]` section, by NAME.
         configs: Supervisor's `ProcessConfig` of each process, by namespec.
+        sections: the section that defines each process, by namespec.
         without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
         indexes: the index of each process for `#` and `@`, by namespec.
@@ -96,6 +97,7 @@ class ParsedConf:
     http_sections: dict[str, dict[str, Any]]
     checks: dict[str, ExpandedOptions]
     configs: dict[str, Any]
+    sections: dict[str, str]
     without_log_file: frozenset[str]
     identifier: str
     processes: dict[str, tuple[str, ...]]
@@ -160,6 +162,7 @@ def _read(reader: _Reader) -> ParsedConf:
         http_sections=reader.http_sections(),
         checks=reader.checks(),
         configs=reader.configs,
+        sections=reader.sections,
         without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
@@ -244,6 +247,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self.indexes: dict[str, int] = {}
         self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
         self.configs: dict[str, Any] = {}
+        self.sections: dict[str, str] = {}
         self.without_log_file: set[str] = set()
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
@@ -350,6 +354,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
             index = process_index(config.name, index_of(config))
             self.indexes[namespec(group_name, config.name)] = index
             self.configs[namespec(group_name, config.name)] = config
+            self.sections[namespec(group_name, config.name)] = section
             if not any(map(_is_log_file, (config.stdout_logfile, config.stderr_logfile))):
                 self.without_log_file.add(namespec(group_name, config.name))
         if names := tuple(config.name for config in configs if config.autostart):

@@ -1,0 +1,40 @@
+"""Checks the rules of the programs that run `supvisors-ip`."""
+
+import base64
+import re
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+
+from supvisors.cli.setup.places import problem_at
+from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.config import ConfigError, ConfigProblem
+from supvisors.rules import ClusterRules, parse_files
+from supvisors.rules.table import BYTES_MAX
+from supvisors.storage.record_file import RULES, StateFile
+
+
+def stored_rules(state_dir: str | None) -> ClusterRules | None:
+    """Return this host's copy of the cluster's rules, or None if it is missing or unreadable."""
+    for record in StateFile(state_dir, RULES).peek() if state_dir else ():
+        with suppress(ConfigError, ValueError, zlib.error):
+            text = zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
+            return parse_files({record.file: text}, None, None)[0]
+    return None
+
+
+def floating_ip_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
+    """Yield a warning if an address could be on two hosts, or on another host than its service."""
+    for process, config in reading.configs.items():
+        if not re.search(r"""(^|[\s/'"])supvisors-ip['"]?\s""", config.command):
+            continue
+        group, _, name = process.partition(":")
+        section = reading.sections[process]
+        if not rules.process(group, name).self_fence:
+            problem = f"{process} has no self_fence, so two hosts hold its address in a partition"
+            hint = "Add <self_fence>30</self_fence> to its application, and apply the rules"
+            yield problem_at(reading, section, "command", problem, hint)
+        if not rules.application(group).is_colocated or reading.processes.get(group) == (name,):
+            problem = f"{process} is not kept with a service, so its address may be on another host"
+            hint = "Put both in one group, and apply the rule <failover>together</failover>"
+            yield problem_at(reading, section, "command", problem, hint)
