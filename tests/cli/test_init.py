@@ -93,7 +93,7 @@ def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) ->
     shown = run("init", "--dry-run", "-c", conf)
     assert shown.returncode == 0
     assert "address_list = " in shown.stdout
-    assert "RESTART_PROCESS" in shown.stdout
+    assert "<failover>together" in shown.stdout
     unasked = run("init", "-c", conf)
     assert unasked.returncode == 1
     assert "--yes" in unasked.stderr

@@ -93,6 +93,8 @@ def test_running_group_comes_under_failover_with_two_commands(hosts: list[LiveHo
     for host in hosts:
         set_up(host, first)
     before = list(map(wait_running, hosts))
+    infos = first.rpc().supvisors.get_process_info
+    wait_for(lambda: all(len(each["addresses"]) == len(hosts) for each in infos("shop:*")))
     adopt(first)
     assert list(map(pids, hosts)) == [before[0], [], []]
     assert "autostart" not in cli(first, "check")
@@ -140,6 +142,24 @@ def test_named_command_gathers_an_application_that_no_host_runs_completely(
         host.ctl("stop", f"shop:{name}")
     adopt(hosts[0])
     wait_home(hosts[:2])
+
+
+@pytest.mark.long("live-long")
+def test_copies_of_another_host_can_be_kept_without_a_restart(hosts: list[LiveHost]) -> None:
+    first, second, _ = hosts
+    for host in (first, second):
+        set_up(host, first)
+    before = wait_running(second)
+    apply(first, RULES)
+    cli(first, "conciliate", "--keep", "b", "shop")
+    assert (pids(first), pids(second)) == ([], before)
+
+
+def test_check_accepts_autostart_with_failover_and_self_fence(host: LiveHost) -> None:
+    rules = host.directory / "rules.xml"
+    rules.write_text(RULES.replace("<failover>", "<self_fence>30</self_fence><failover>"))
+    host.write(PROGRAMS)
+    assert "autostart =" not in cli(host, "rules", "check", str(rules))
 
 
 def test_joining_host_ignores_autostart_until_the_rule_is_removed(hosts: list[LiveHost]) -> None:

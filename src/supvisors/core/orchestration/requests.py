@@ -693,7 +693,9 @@ def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
         return False
     if cause.kind is CauseKind.RESTART_APPLICATION:
         return bool(slot.live_runs)
-    is_there = any(run.is_active and run.address == cause.address for run in slot.live_runs)
+    # A move to a duplicate still takes the program out of its home.
+    runs = [slot.run] if slot.run and cause.kind is CauseKind.MOVE else slot.live_runs
+    is_there = any(run.is_active and run.address == cause.address for run in runs)
     return slot.namespec in scopes and not is_there
 
 
