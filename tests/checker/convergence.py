@@ -235,6 +235,8 @@ def _check_application_strategy(
         is_due = failure.strategy is RunningFailureStrategy.RESTART_APPLICATION
         is_due = is_due and not (slot.rule.wait_exit or cluster.may_be_given_up(slot, run.end_s))
         is_due = is_due and run.end_s + slot.longest_pause_s(run.end_s) < cluster.now_s
+        if slot.rule.apart and not slot.alive(cluster.now_s):  # it waits without a restart
+            is_due = is_due and bool(cluster.fitting_hosts(slot, cluster.now_s))
     has_failed = run.ending is (Ending.POWER_LOST if failure.is_loss else Ending.CRASHED)
     if (
         not (is_due and has_failed and slot.rule.single and run.origin is Origin.AGENT)

@@ -1,4 +1,4 @@
-"""Checks colocated applications, the strategy LOCAL, and the strategies that end the cluster."""
+"""Checks colocated applications, `apart`, LOCAL, and the strategies that end the cluster."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ def check_placement(cluster: Cluster, causes: Causes, report: Report) -> None:
     for slot, run in agent_starts(cluster):
         if slot.rule.single and not cluster.is_manual(slot, run):
             _check_home(cluster, slot, run, report)
+            _check_apart(cluster, slot, run, report)
             _check_local(cluster, causes, slot, run, report)
     for slot in cluster.slots:
         if slot.rule.running_failure_strategy is RunningFailureStrategy.SHUTDOWN:
@@ -48,6 +49,21 @@ def _check_home(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
     exemption = Exemption.MANUAL_START if is_unknown else partition(cluster, at_s, run.host, *hosts)
     detail = f"{run} was started away from {alive[0][1]}"
     report.add(Violation(Property.PLACEMENT, "split", at_s, detail), exemption)
+
+
+def _check_apart(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+    """Check that a program does not start on a node on which a partner is alive."""
+    at_s = run.start_s
+    for partner in cluster.partners(slot):
+        for other in partner.alive(at_s):
+            if cluster.node(other.host) != cluster.node(run.host):
+                continue
+            exemption = partition(cluster, at_s, run.host, other.host)
+            known_s = cluster.reported_s(other, other.start_s) + cluster.deadlines.message_s
+            if cluster.is_manual(partner, other) and at_s < known_s:
+                exemption = Exemption.MANUAL_START
+            detail = f"{run} was started on the node of {other}"
+            report.add(Violation(Property.PLACEMENT, "not-apart", at_s, detail), exemption)
 
 
 def _check_local(cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report) -> None:

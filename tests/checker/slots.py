@@ -309,6 +309,8 @@ class Cluster:
     def fitting_hosts(self, slot: Slot, at_s: float, avoid: Collection[str] = ()) -> list[str]:
         """Return the hosts on which a slot can certainly be started at a time."""
         hosts = [host for host in self._hosts_for([slot], at_s) if host not in avoid]
+        taken = {self.node(run.host) for each in self.partners(slot) for run in each.alive(at_s)}
+        hosts = [host for host in hosts if self.node(host) not in taken]
         if self.is_colocated(slot):
             hosts = self._at_home(slot, at_s, hosts)
         local = self._local_hosts(slot, at_s)
@@ -336,11 +338,19 @@ class Cluster:
         distribution = self.configuration.applications[slot.application].distribution
         return distribution is not Distribution.ALL_INSTANCES
 
+    def partners(self, slot: Slot) -> list[Slot]:
+        """Return the slots with which a slot must not share a node."""
+        members = self.members(slot.application) if slot.rule.apart else []
+        return [each for each in members if each is not slot and each.rule.apart == slot.rule.apart]
+
+    def node(self, host: str) -> str:
+        return self.configuration.nodes.get(host, host)
+
     def place(self, slot: Slot, host: str) -> str:
         """Return the node of a host if a slot's application is kept on one node, else the host."""
         distribution = self.configuration.applications[slot.application].distribution
         is_by_node = distribution is Distribution.SINGLE_NODE
-        return self.configuration.nodes.get(host, host) if is_by_node else host
+        return self.node(host) if is_by_node else host
 
     def starting_strategy(self, slot: Slot) -> StartingStrategy:
         """Return the strategy that applies to a slot unless a command names another."""

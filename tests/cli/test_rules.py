@@ -46,6 +46,7 @@ DB: dict[str, Any] = {
     "readiness": {},
     "liveness": {},
     "memory_limit": "",
+    "apart": "",
     "requires": [],
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
@@ -107,6 +108,7 @@ def test_show_prints_checks_dependencies_and_the_formula(
     web = {**WEB, "distribution": "SINGLE_NODE", "operational_status": "'db'"}
     db = {**DB, "readiness": {"log": "Up", "within": 9}, "memory_limit": "2GB", "requires": [":a"]}
     db["restart_limit"] = 0
+    db["apart"] = "pair"
     with serving(
         Stub(**{**STUB, "get_application_rules": web, "get_process_rules": [db]}), tmp_path
     ) as conf:
@@ -114,7 +116,7 @@ def test_show_prints_checks_dependencies_and_the_formula(
     text = " ".join(capsys.readouterr().out.split())
     assert "web distribution SINGLE_NODE, operational_status 'db' PROCESS" in text
     assert "restart_limit 0" in text
-    assert text.endswith('readiness log="Up" within=9, memory_limit 2GB, requires :a')
+    assert text.endswith('readiness log="Up" within=9, memory_limit 2GB, apart pair, requires :a')
 
 
 def test_show_prints_a_message_when_no_application_is_managed(

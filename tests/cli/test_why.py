@@ -37,6 +37,7 @@ WHY: dict[str, Any] = {
         "readiness": {},
         "liveness": {},
         "memory_limit": "",
+        "apart": "",
         "requires": [],
     },
     "arguments": "",

@@ -14,7 +14,7 @@ from supvisors.core import reconciler
 from tests.golden.steps import Reconcile
 
 #: Each module imports only earlier ones.
-MODULES = ("placement", "observe", "status", "homes", "cluster_end", "rounds", "reconcile")
+MODULES = ("placement", "observe", "status", "apart", "homes", "cluster_end", "rounds", "reconcile")
 
 
 class StaleMutantError(Exception):
@@ -657,6 +657,23 @@ MUTANTS = (
     Mutant("placement", "placement_fewest_runs_node", "sum(host.runs", "max(host.runs"),
     Mutant("placement", "placement_less_loaded_node", "if strategy in _BY_NODE:", "if False:"),
     Mutant("placement", "placement_most_loaded_node", "(-loading, 0)", "(loading, 0)"),
+    Mutant(
+        "placement", "apart_nodes", "slot.partner_on(cluster.node(name))", "slot.partner_on(name)"
+    ),
+    Mutant("reconcile", "apart_nodes", "occupancy.add(slot, attempt.host)", "pass"),
+    Mutant("reconcile", "apart_fewest_hosts_first", "_placement_order(each[1].slot)", "0"),
+    Mutant(
+        "apart",
+        "apart_unreachable_or_stopping",
+        "in slot.live_runs if",
+        "in [r for r in slot.live_runs if r.is_active] if",
+    ),
+    Mutant("apart", "apart_restart_keeps_node", "host == run.address", "False"),
+    Mutant("apart", "apart_restart_keeps_node", "-each[1].ended_at", "0"),
+    Mutant("reconcile", "apart_restart_yields_to_required", "each.slot.namespec in held", "False"),
+    Mutant("status", "apart_lost_without_host", " or slot.rule.apart", ""),
+    Mutant("rounds", "apart_drain_one_free_node", "occupancy.add(slot, name)", "pass"),
+    Mutant("reconcile", "apart_pending_cancelled", "not partner or", "True or"),
     Mutant("placement", "local_requested", "if cause.kind in START_REQUESTS:", "if False:"),
     Mutant("placement", "local_recovery", "if cause.kind in _RECOVERIES else", "if False else"),
     Mutant("placement", "colocated_local_job_outside_home", "and is_outside and", "and False and"),
@@ -707,8 +724,8 @@ MUTANTS = (
     Mutant(
         "placement",
         "unreported_manual_start_on_full_host",
-        "(None, Obstacle.OVERLOADED,",
-        "(None,",
+        "PARTNER, Obstacle.OVERLOADED,",
+        "PARTNER,",
     ),
     Mutant(
         "placement",
@@ -814,8 +831,8 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "host_lost_stop_application",
-        "outcomes = _apply_halt(cluster, outcomes)",
-        "pass",
+        "_apply_halt(cluster, outcomes)",
+        "outcomes",
     ),
     Mutant(
         "reconcile",
@@ -991,7 +1008,9 @@ MUTANTS = (
         "reported.phase in ACTIVE_PHASES:",
         "False:",
     ),
-    Mutant("reconcile", "placement_less_loaded", "0 if is_reserved else 1", "0"),
+    Mutant(
+        "reconcile", "placement_less_loaded", "0 if slot.reserved_on == attempt.host else 1", "0"
+    ),
     Mutant(
         "reconcile", "unmanaged_restart", "report.highest_run_id if report is not None else 0", "0"
     ),

@@ -19,7 +19,7 @@ tags = st.sampled_from(
     "root application program model alias addresses instances required start_sequence "
     "stop_sequence wait_exit expected_loading loading starting_strategy reference "
     "starting_failure_strategy running_failure_strategy colour identifiers programs pattern "
-    "restart_limit "
+    "restart_limit apart "
     "distributed distribution requires memory_limit operational_status readiness liveness".split()
 )
 attributes = st.dictionaries(

@@ -10,7 +10,7 @@ from typing import Final
 from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
 from tests.sim.faults import Plan
 from tests.sim.host import Host
-from tests.sim.workload import FIRST_FULL_SEED, Workload
+from tests.sim.workload import FIRST_FAILOVER_SEED, FIRST_FULL_SEED, Workload
 
 _STRATEGIES: Final = (
     StartingStrategy.LOCAL,
@@ -51,6 +51,24 @@ def with_placements(workload: Workload, plan: Plan, seed: int) -> Workload:
         nodes={host: f"node{rng.randrange(len(hosts))}" for host in hosts},
         more_strategies=_STRATEGIES,
     )
+
+
+def with_apart(workload: Workload, seed: int) -> Workload:
+    """Return a workload in which some programs must not share a node."""
+    if seed < FIRST_FAILOVER_SEED:
+        return workload
+    rng = Random(f"apart of {seed}")
+    rules = dict(workload.process_rules)
+    edited = dict(workload.edited_rules)
+    for group, application in workload.application_rules.items():
+        if application.is_colocated or rng.random() < 0.5:
+            continue
+        for name in (f"{group}:{program}" for program in workload.groups[group]):
+            if workload.is_single(name) and rng.random() < 0.9:
+                rules[name] = replace(rules[name], apart="pair")
+                if name in edited:
+                    edited[name] = replace(edited[name], apart="pair")
+    return replace(workload, process_rules=rules, edited_rules=edited)
 
 
 def give_nodes(hosts: Mapping[str, Host]) -> None:

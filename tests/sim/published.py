@@ -244,9 +244,11 @@ class PublishedCheck:
                 if not _is_always_ready(_Process(copies, other, is_managed=True)):
                     return True
         # The end of another run can make room, so that the program is about to start.
-        ended = (run.program for run in self._history.runs if since_s <= run.end_s < NEVER)
+        ended = [run.program for run in self._history.runs if since_s <= run.end_s < NEVER]
         has_room = any(rules.process(*name.split(":")).expected_loading for name in ended)
-        if rule.requires or (rule.expected_loading and has_room):
+        partners = (n for n in ended if n.startswith(f"{key[0]}:") and rule.apart)
+        is_freed = any(rules.process(*name.split(":")).apart == rule.apart for name in partners)
+        if rule.requires or (rule.expected_loading and has_room) or is_freed:
             return True
         for host in self._hosts.values():
             if len(set(_copies_since(host, key, since_s))) > 1:

@@ -147,6 +147,7 @@ def describe(history: History) -> Iterator[str]:
             "required " * rule.required
             + "wait_exit " * rule.wait_exit
             + "each " * (not rule.single)
+            + f"apart {rule.apart} " * bool(rule.apart)
             + "readiness " * bool(rule.readiness)
             + "liveness " * bool(rule.liveness)
             + f"restart_limit {rule.restart_limit} " * (rule.restart_limit is not None)

@@ -202,6 +202,17 @@ SCRIPTED_MUTANTS: Final = {
             commands=((30.0, "alpha", Action.START, "shop:web"),),
         ),
     ),
+    "ignores-apart": (
+        mutants.with_rules(lambda rule: replace(rule, apart="")),
+        "placement/not-apart",
+        Scenario(
+            rules={
+                "shop:db": replace(rule("gamma", "beta"), apart="db"),
+                "shop:standby": replace(rule("beta", "gamma"), apart="db"),
+            },
+            faults=(Fault(30.0, "lose power", ("gamma",), 30.0),),
+        ),
+    ),
     "starts-before-readiness": (IGNORES_READINESS, "order/start", TWO_CHECKED),
     "rolls-before-readiness": (IGNORES_READINESS, "order/rolling", TWO_CHECKED),
     "drains-before-readiness": (

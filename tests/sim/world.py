@@ -39,7 +39,7 @@ from tests.sim.invariant import InvariantError
 from tests.sim.liveness import POLL_INTERVAL_S, SimulatedProbes
 from tests.sim.network_conditions import NetworkConditions
 from tests.sim.operators import Operators
-from tests.sim.placements import give_nodes, with_placements
+from tests.sim.placements import give_nodes, with_apart, with_placements
 from tests.sim.published import PublishedCheck
 from tests.sim.recovery import (
     breakdown,
@@ -182,7 +182,7 @@ class World:
         workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
         workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
         workload = with_failover(with_placements(workload, self.plan, seed), seed)
-        return with_recovery(with_health(workload, seed), seed)
+        return with_apart(with_recovery(with_health(workload, seed), seed), seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(

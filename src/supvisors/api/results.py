@@ -353,6 +353,7 @@ class ProcessRuleBody(_RuleBody):
     readiness: dict[str, str | int | bool]
     liveness: dict[str, str | int | bool]
     memory_limit: str
+    apart: str
 
 
 class NamedApplicationRule(ApplicationRuleBody):

@@ -489,6 +489,7 @@ class ProcessRule:
             `application_index`. Otherwise None, and the index of the process applies.
         restart_limit: how often the master restarts it after consecutive failures; None for no
             limit.
+        apart: it never starts on a node with a process of its application that has the same value.
         has_failover: its application has `failover`.
     """
 
@@ -510,6 +511,7 @@ class ProcessRule:
     address_index: int | None = None
     restart_limit: int | None = None
     has_failover: bool = False
+    apart: str = ""
 
     @property
     def is_restarted(self) -> bool:

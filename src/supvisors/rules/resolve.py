@@ -84,6 +84,7 @@ def _application(
         for program in declaration.programs
     )
     for program in programs:
+        _check_apart(declaration, rule, program, diagnostics)
         if not program.rule.single and rule.distribution is not Distribution.ALL_INSTANCES:
             other = (
                 "<distribution>" if "distribution" in declaration.values else "use failover spread"
@@ -112,6 +113,26 @@ def _application(
         declaration.path,
         declaration.is_pattern,
         declaration.lines,
+    )
+
+
+def _check_apart(
+    declaration: Declaration, rule: ApplicationRule, program: Program, diagnostics: Diagnostics
+) -> None:
+    if not program.rule.apart or (program.rule.single and not rule.is_colocated):
+        return
+    if not rule.is_colocated:
+        why, fix = "this one has a copy on each host", "<instances>"
+    elif "distribution" in declaration.values:
+        why, fix = f"the distribution of the application is {rule.distribution}", "<distribution>"
+    else:
+        why, fix = "the application has failover together", "use <failover>spread</failover>"
+    diagnostics.add_error(
+        program.lines["apart"],
+        join(program.path, "apart"),
+        f"the programs cannot be kept apart, because {why}",
+        f"Remove <apart> or {fix}",
+        program.rule.apart,
     )
 
 

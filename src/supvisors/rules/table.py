@@ -236,6 +236,7 @@ PROGRAM_ELEMENTS: Final = (
     ElementRow("self_fence", _SELF_FENCE),
     ElementRow("memory_limit", _SIZE),
     ElementRow("requires", _REQUIRES),
+    ElementRow("apart", ElementKind(_read_name, "a name without spaces, colons or slashes", "db")),
     ElementRow("reference", _REFERENCE),
 )
 #: The content of an `<alias>` element.

@@ -47,6 +47,7 @@ RULE = ProcessRule(
     readiness=Check(CheckKind.NOTIFY, within_s=120),
     liveness=Check(CheckKind.WATCHDOG, period_s=30, within_s=0),
     memory_limit_bytes=2 * 1024**3,
+    apart="pair",
     requires=("store",),
 )
 APPLICATION_RULE = ApplicationRule(1, 7, StartingStrategy.LESS_LOADED)
@@ -73,6 +74,7 @@ RULE_WORDS = {
     "readiness": {"notify": True, "period": 1, "timeout": 5, "within": 120},
     "liveness": {"watchdog": 30},
     "memory_limit": "2GB",
+    "apart": "pair",
     "requires": ["store"],
 }
 APPLICATION_WORDS = {

@@ -79,6 +79,7 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> results.ProcessRule
         "readiness": _attributes(rule.readiness, "readiness"),
         "liveness": _attributes(rule.liveness, "liveness"),
         "memory_limit": size_text(rule.memory_limit_bytes) if rule.memory_limit_bytes else "",
+        "apart": rule.apart,
         "requires": list(rule.requires),
     }
 

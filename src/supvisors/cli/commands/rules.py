@@ -47,6 +47,7 @@ _DEFAULTS: Final = {
     "readiness": {},
     "liveness": {},
     "memory_limit": "",
+    "apart": "",
     "requires": [],
 }
 #: The elements of an application that have no column, and their default values.

@@ -583,8 +583,11 @@ def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
     """Yield a warning if a program runs on a host that its rule does not allow."""
     slot = outcome.slot
     run = slot.run
+    name = slot.namespec
+    if run and (shared := explain.shared_machine(cluster, slot)):
+        fix = f"run 'supvisors restart {name}' to move it to a free machine"
+        yield Finding(Notice("not_apart", f"{name} {shared}", fix, run.address, f"process:{name}"))
     if run and run.is_active and not explain.is_allowed(cluster, slot, run.address):
-        name = slot.namespec
         fix = f"stop {name} --address {run.address}" if slot.replica else f"restart {name}"
         yield Finding(
             Notice(

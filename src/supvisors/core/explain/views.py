@@ -90,7 +90,7 @@ class Views:
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, Outcome] = {}
         #: The slots that are not ready, except those whose start was never requested, and those
-        #: that run on a host that their rule may exclude.
+        #: that run on a host that their rule may exclude, or that have `apart`.
         self._irregular: set[Key] = set()
         #: By application, the slots that are shown as failed until one of its programs starts.
         self._stalled: dict[str, set[Key]] = {}
@@ -122,7 +122,7 @@ class Views:
                 self._show_fenced_runs(slot)
                 status = outcome.status
                 is_regular = status.state is State.READY or status.reason is Reason.NOT_REQUESTED
-                if not is_regular or _may_be_misplaced(slot):
+                if not is_regular or _may_be_misplaced(slot) or slot.rule.apart:
                     self._irregular.add(slot.key)
         self._publish()
 

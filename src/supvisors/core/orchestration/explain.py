@@ -399,6 +399,16 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
     if run := _unready_run(outcome):
         restarts = f"; health restarts: {run.health_restarts}" if run.health_restarts else ""
         return f". It is now {run.health.name}{_last_failure(run)}{restarts}"
+    return f". It {shared}" if (shared := shared_machine(cluster, outcome.slot)) else ""
+
+
+def shared_machine(cluster: Cluster, slot: Slot) -> str:
+    """Return a phrase if a program runs on the same machine as a partner, or ''."""
+    for run in slot.live_runs:
+        if partner := slot.partner_on(cluster.node(run.address)):
+            return (
+                f"shares the machine of {run.address} with {partner}, although they must be apart"
+            )
     return ""
 
 
@@ -537,16 +547,21 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
         return "is drained"
     if host not in slot.candidates:
         return "does not have the program"
+    if found is Obstacle.PARTNER:
+        partner = slot.partner_on(cluster.node(host))
+        return f"is the machine of {partner}, from which it must stay apart"
     if found is Obstacle.OVERLOADED:
         return f"is loaded with {known.loading} %, and {slot.rule.expected_loading} % more is asked"
-    if found is Obstacle.NOT_HOME and slot.home:
+    return _why_not_home(slot, known.loading) if found is Obstacle.NOT_HOME else ""
+
+
+def _why_not_home(slot: Slot, loading: int) -> str:
+    if slot.home:
         return f"is not the home of its colocated application, which is {', '.join(slot.home)}"
-    if found is Obstacle.NOT_HOME:
-        return (
-            f"cannot take its whole colocated application: it lacks one of the programs, or room "
-            f"for all of them (its loading is {known.loading} %)"
-        )
-    return ""
+    return (
+        f"cannot take its whole colocated application: it lacks one of the programs, or room "
+        f"for all of them (its loading is {loading} %)"
+    )
 
 
 def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:

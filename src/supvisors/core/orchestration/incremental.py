@@ -165,7 +165,7 @@ class Reconciler:
         """
         keys = [o.slot.key for each in namespecs for o in self.of_program(each).values()]
         name = application_of(namespecs[0])
-        sampled = [outcome.slot.key for outcome in self.samples(name)]
+        sampled = self._sample(name, {}, None) if name in self._groups else ()
         if self._slots.application_rule(name).is_colocated:
             keys = sorted(outcome.slot.key for outcome in self.of_application(name))
         application = self.application(name, dict.fromkeys([*keys, *sampled]))
@@ -196,7 +196,7 @@ class Reconciler:
         return Application(
             self._slots.record(name),
             self._slots.application_rule(name),
-            tuple(self._slot(key, extra) for key in keys),
+            tuple(self.slot(key, extra) for key in keys),
             self._slots.is_managed(name),
             self._earlier_application(name),
             next((each for each in self._busy.get((_MOVING, 0, 0), ()) if each != name), ""),
@@ -487,6 +487,7 @@ class Reconciler:
         The result maps their keys to their groups. The sample is large enough to reach the limit of
         a rolling restart, and to fill the room that `pending` runs leave for starts, unless that is
         None. For a colocated application it has all programs, because its home depends on them.
+        It also has all programs with `apart`.
         """
         group = self._groups[name]
         is_whole = self._slots.application_rule(name).is_colocated
@@ -494,14 +495,16 @@ class Reconciler:
         limit = max((first.status.cause.at_a_time for first in firsts), default=0)
         sampled: dict[Key, Hashable] = {}
         for (class_, keys), first in zip(group.classes.items(), firsts, strict=True):
-            size = len(keys) if is_whole else max(limit, group.sample_sizes.get(class_, 1))
+            is_all = is_whole or first.slot.rule.apart
+            size = len(keys) if is_all else max(limit, group.sample_sizes.get(class_, 1))
             if pending is not None and first.status.reason is Reason.THROTTLED:
                 size = max(size, self._room(pending, *_limit_of(first)))
             for key in islice(filterfalse(dirty.__contains__, keys), size):
                 sampled[key] = class_
         return sampled
 
-    def _slot(self, key: Key, extra: Sequence[DesiredState]) -> Slot:
+    def slot(self, key: Key, extra: Sequence[DesiredState] = ()) -> Slot:
+        """Return the input of `reconcile()` for a slot, including what other slots contribute."""
         previous = self.get(key)
         is_unchanged = previous and previous.slot.assignment == self._slots.assignment(key)
         changed_s = previous.slot.changed_s if previous and is_unchanged else self._clock.now
@@ -509,6 +512,8 @@ class Reconciler:
         reserved_on = previous.slot.reserved_on if previous else ""
         if reserved_on and self._slots.application_rule(application_of(key[1])).is_colocated:
             slot = replace(slot, reserved_on=reserved_on)
+        if previous and slot.rule.apart:
+            slot = replace(slot, occupants=previous.slot.occupants)
         return self.requirements.index.complete(slot) if slot.rule.requires else slot
 
     def _store(self, group: _Group, key: Key, outcome: Outcome | None) -> bool:
@@ -715,7 +720,7 @@ def _class_of(outcome: Outcome) -> Hashable:
         (rule.start_sequence, rule.stop_rank, rule.required, rule.wait_exit, slot.replica != ""),
         (rule.starting_failure_strategy, rule.running_failure_strategy, slot.requires_depth),
         (slot.desired.generation, slot.desired.restart.timestamp),
-        (slot.desired.is_stopped, slot.desired.is_disabled),
+        (rule.apart, slot.desired.is_stopped, slot.desired.is_disabled),
         (own.state, own.reason, own.cause.kind, own.cause.timestamp),
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),

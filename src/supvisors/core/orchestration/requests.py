@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -180,7 +180,7 @@ class Requests:
                 raise RequestRejectedError("FAILED", text)
         for process in self._processes.members(name):
             if process.rule.single and process.awake:
-                self._check_fits(self._slots.slot(slot_key(process.namespec)))
+                self._check_fits(self._reconciler.slot(slot_key(process.namespec)))
             yield from self._keep_stopped_replicas(process, cause)
         yield from _forget_arguments(self._sequenced(name), cause)
         yield DesiredState(name, start=cause, restart=cause)
@@ -396,7 +396,7 @@ class Requests:
     def _targets(self, process: Process, host: str, cause: Cause) -> list[Slot]:
         """Return the program or replicas to start or restart, after checking that a host fits."""
         name = process.namespec
-        anywhere = self._slots.slot(slot_key(name))
+        anywhere = self._reconciler.slot(slot_key(name))
         if host:
             self._check_host(process, host, starts=True)
             return [self._slots.slot(self._slots.key_at(name, host))]
@@ -567,6 +567,7 @@ class Requests:
             keys = sorted(each.slot.key for each in self._reconciler.of_application(name))
             application = self._reconciler.application(name, keys, records)
             slots = [slot for slot in application.slots if _is_placed_by(slot, scopes, cause)]
+            _check_apart(s for s in slots if local_host(cluster, application, s, cause))
             if slots and application.rule.is_colocated:
                 names = {slot.namespec for slot in slots}
                 slots = homes.for_request(cluster, application, names, cause)
@@ -621,7 +622,8 @@ class Requests:
             raise RequestRejectedError("FAILED", text)
         if not starts and cluster.host(host).accepts_starts:
             return
-        if why := explain.why_not(cluster, self._slots.slot(self._slots.key_at(name, host)), host):
+        slot = self._reconciler.slot(self._slots.key_at(name, host))
+        if why := explain.why_not(cluster, slot, host):
             text = (
                 f"{name} cannot run on {host}, because that host {why}. Hint: run 'supvisors why "
                 f"{name}' to see where it can run"
@@ -654,12 +656,26 @@ class Requests:
     def _check_fit_together(self, names: Sequence[str], host: str) -> None:
         """Reject programs that fit on a host one by one, but not all together."""
         new = [p for p in map(self._find, names) if host not in self._active_hosts(p)]
+        _check_apart(new)
         needed = sum(process.rule.expected_loading for process in new)
         loading = self._slots.hosts[host].loading
         if len(new) > 1 and loading + needed > LOADING_MAX:
             text = (
                 f"{host} is loaded with {loading} %, and these processes together ask for {needed} "
                 "% more. Hint: name fewer processes, or choose another host"
+            )
+            raise RequestRejectedError("FAILED", text)
+
+
+def _check_apart(programs: Iterable[Slot | Process]) -> None:
+    """Reject a request that sends these programs to one host, if two of them must stay apart."""
+    seen: dict[tuple[str, str], str] = {}
+    for each in programs:
+        first = seen.setdefault((application_of(each.namespec), each.rule.apart), each.namespec)
+        if each.rule.apart and first != each.namespec:
+            text = (
+                f"{first} and {each.namespec} cannot run on the same host, because their rules "
+                "keep them apart. Hint: name only one of them"
             )
             raise RequestRejectedError("FAILED", text)
 

@@ -166,6 +166,7 @@ class Slot:
             from the cluster, because a host that its rule does not allow has it.
         excluded_runs: the active copies on members that its rule does not allow. They are never
             recorded and never cause the stop of another copy, because members are not trusted.
+        occupants: by node, the programs there that have the same `apart`, including this one.
     """
 
     namespec: str
@@ -185,6 +186,7 @@ class Slot:
     selected_host: str = ""
     is_only_on_excluded_hosts: bool = False
     excluded_runs: tuple[RunRecord, ...] = ()
+    occupants: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def key(self) -> Key:
@@ -211,6 +213,10 @@ class Slot:
     def stop_order(self) -> tuple[int, int]:
         """Its place in the stop order of its application. The highest value stops first."""
         return self.rule.stop_rank, self.requires_depth
+
+    def partner_on(self, node: str) -> str:
+        """Return a program on a node from which this one must stay apart, or ''."""
+        return next((name for name in self.occupants.get(node, ()) if name != self.namespec), "")
 
     def reported(self, record: RunRecord) -> Run | None:
         """Return the host's own report of the execution that `record` describes, or None."""

@@ -46,6 +46,7 @@ class Obstacle(StrEnum):
     FAILED = "failed"
     DRAINED = "drained"
     UNAVAILABLE = "unavailable"
+    PARTNER = "partner"
     OVERLOADED = "overloaded"
     #: The program's application is colocated, and the host is not part of its home.
     NOT_HOME = "not_home"
@@ -64,6 +65,8 @@ def obstacle(
         return Obstacle.FAILED
     if host.drain is not None and not _stays_when_drained(cluster, slot):
         return Obstacle.DRAINED
+    if slot.occupants and slot.partner_on(cluster.node(name)):
+        return Obstacle.PARTNER
     is_counted = name == slot.reserved_on or any(run.address == name for run in slot.live_runs)
     if host.loading + (0 if is_counted else slot.rule.expected_loading) > LOADING_MAX:
         return Obstacle.OVERLOADED
@@ -217,8 +220,8 @@ def place(
     manual = unreported_start(slot)
     if manual and manual in slot.candidates and cluster.host(manual).accepts_starts:
         found = obstacle(cluster, slot, manual, failed_hosts)
-        # A manual start ignores the loading and the home.
-        if found in (None, Obstacle.OVERLOADED, Obstacle.NOT_HOME):
+        # A manual start ignores `apart`, the loading and the home.
+        if found in (None, Obstacle.PARTNER, Obstacle.OVERLOADED, Obstacle.NOT_HOME):
             return manual
     preferred = []
     if (move := pending_move(slot)) is not None:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import math
 from collections import ChainMap
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -24,6 +24,7 @@ from supvisors.core.protocol.records import (
     RunRecord,
 )
 from supvisors.core.reconciler import cluster_end, homes, rounds
+from supvisors.core.reconciler.apart import Occupancy
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     OWN_FAILURES,
@@ -78,7 +79,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     is_colocated = application.rule.is_colocated
     if is_colocated:
         slots = homes.unconfined(slots)
-    outcomes = _own_statuses(cluster, application, slots)
+    outcomes = _own_statuses(cluster, application, map(Occupancy(cluster, slots).apply, slots))
 
     # Step 3: stop or restart the application as a whole.
     endings: tuple[Cause, ...] = ()
@@ -91,8 +92,8 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
         outcomes = homes.confine(cluster, application, outcomes)
 
     # Step 4: give each slot its status.
-    outcomes = _apply_halt(cluster, outcomes)
-    outcomes = _apply_start_order(cluster, application, outcomes)
+    outcomes = _apply_start_order(cluster, application, _apply_halt(cluster, outcomes))
+    occupancy, outcomes = _hold_nodes(cluster, application, outcomes)
     outcomes = _apply_rolling_failure(outcomes)
     if not cluster.may_act:
         if is_colocated:
@@ -103,7 +104,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     outcomes = [_resolve_conflict(cluster, application, outcome) for outcome in outcomes]
     outcomes = _stop_in_order(cluster, application, outcomes)
     outcomes = _stop_outdated(cluster, application, outcomes)
-    planned, outcomes = _start(cluster, application, outcomes)
+    planned, outcomes = _start(cluster, application, outcomes, occupancy)
     record = application.record
     if is_colocated:
         home, outcomes = homes.reserve(planned, application, outcomes)
@@ -116,10 +117,10 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
 
 
 def _own_statuses(
-    cluster: Cluster, application: Application, slots: Sequence[Slot]
+    cluster: Cluster, application: Application, slots: Iterable[Slot]
 ) -> list[Outcome]:
-    statuses = (own_status(cluster, application, slot) for slot in slots)
-    return [Outcome(slot, status, status) for slot, status in zip(slots, statuses, strict=True)]
+    statuses = ((slot, own_status(cluster, application, slot)) for slot in slots)
+    return [Outcome(slot, status, status) for slot, status in statuses]
 
 
 # --- step 3 --------------------------------------------------------------------------------
@@ -265,6 +266,21 @@ def _apply_start_order(
             if outcome.slot.rule.wait_exit and not _is_switched_off_job(outcome):
                 others.failed_job = others.failed_job or outcome
     return result
+
+
+def _hold_nodes(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> tuple[Occupancy, list[Outcome]]:
+    """Let restarting programs keep their nodes, unless a partner without one would block them."""
+    slots = [outcome.slot for outcome in outcomes]
+    occupancy = Occupancy(cluster, slots)
+    if not (held := occupancy.hold_for_restarts(application, outcomes)):
+        return occupancy, outcomes
+    result = _own_statuses(cluster, application, map(occupancy.apply, slots))
+    result = _apply_start_order(cluster, application, _apply_halt(cluster, result))
+    if any(each.status.state is State.BLOCKED and each.slot.namespec in held for each in result):
+        return Occupancy(cluster, slots), outcomes
+    return occupancy, result
 
 
 def _is_retried_in_new_home(status: Status) -> bool:
@@ -582,8 +598,13 @@ def _stop_outdated(
 # --- steps 6 and 7 -------------------------------------------------------------------------
 
 
+def _placement_order(slot: Slot) -> int:
+    """Return a sort key that places the partner with the fewest hosts first."""
+    return len(slot.candidates) if slot.rule.apart else 0
+
+
 def _start(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
+    cluster: Cluster, application: Application, outcomes: list[Outcome], occupancy: Occupancy
 ) -> tuple[Cluster, list[Outcome]]:
     """Choose a host and assign a new run to each program or replica that can start now.
 
@@ -593,10 +614,12 @@ def _start(
     loaded: dict[str, Host] = {}
     pending = cluster.pending
     planned = replace(cluster, hosts=ChainMap(loaded, cluster.hosts))  # type: ignore[arg-type]
-    for index, outcome in enumerate(outcomes):
+    for index, outcome in sorted(
+        enumerate(outcomes), key=lambda each: _placement_order(each[1].slot)
+    ):
         if outcome.status.state is not State.STARTABLE:
             continue
-        slot = outcome.slot
+        slot = occupancy.apply(outcome.slot)
         attempt = next_attempt(planned, application, slot)
         if attempt.host is None:
             continue  # another slot has just taken its place, which the next call will show
@@ -608,8 +631,8 @@ def _start(
             result[index] = replace(outcome, status=status)
             continue
         pending += 1
-        is_reserved = slot.reserved_on == attempt.host
-        host = host.with_runs(slot.rule, 0 if is_reserved else 1)
+        occupancy.add(slot, attempt.host)
+        host = host.with_runs(slot.rule, 0 if slot.reserved_on == attempt.host else 1)
         loaded[attempt.host] = replace(host, pending=host.pending + 1)
 
         report = slot.reports.get(attempt.host)
@@ -687,11 +710,13 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
         elif run.phase is Phase.PENDING:
             status = outcome.status
             is_due = status.reason in (Reason.START_OVERDUE, Reason.RETRYING)
+            partner = slot.partner_on(cluster.node(run.address))
             should_start = (
                 (status.state is State.STARTING or is_due)
                 and runs == [slot.run]
                 and not slot.desired.is_disabled
                 and not slot.unmet
+                and (not partner or run.cause.kind is CauseKind.MANUAL_START)
                 and (host.drain is None or bool(slot.replica) or run.cause == host.drain)
             )
             yield Command("start" if should_start else "cancel", run)

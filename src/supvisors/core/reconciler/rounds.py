@@ -12,6 +12,7 @@ from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler import homes
+from supvisors.core.reconciler.apart import Occupancy
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     OWN_FAILURES,
@@ -279,14 +280,16 @@ def _evacuation(
     cause = live[0].cause
     hosts = dict(cluster.hosts)
     planned = replace(cluster, hosts=hosts)
+    occupancy = Occupancy(cluster, (outcome.slot for outcome in outcomes))
     for outcome in outcomes:
         slot = outcome.slot
         is_repeated = outcome.own_status.reason is Reason.COMPLETED and slot.rule.start_sequence > 0
         if not (slot.live_runs or is_repeated):
             continue
-        name = place(planned, application, slot, cause)
+        name = place(planned, application, occupancy.apply(slot), cause)
         if name is None or slot.desired.is_disabled:
             return None
         if slot.live_runs:
             hosts[name] = hosts[name].with_runs(slot.rule, 1)
+            occupancy.add(slot, name)
     return cause

@@ -357,8 +357,9 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
         status = _previous_run_status(cluster, slot, attempt)
     if status is not None:
         return replace(status, cause=attempt.cause)
-    # After a shutdown, a program that fits nowhere else waits for its host and disturbs no other.
-    can_restart = failed and (attempt.host is not None or failed is not Reason.HOST_SHUT_DOWN)
+    # After a shutdown or with `apart`, a program that fits nowhere waits and disturbs no other.
+    may_wait = failed is Reason.HOST_SHUT_DOWN or slot.rule.apart
+    can_restart = failed and (attempt.host is not None or not may_wait)
     if run is not None and can_restart and _restarts_application(cluster, application, slot, run):
         return Status(State.WAITING, Reason.APPLICATION_RESTARTS, cause=attempt.cause)
     if attempt.host is not None:

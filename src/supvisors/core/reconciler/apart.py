@@ -1,0 +1,47 @@
+"""Keeps *partners*, the programs of an application with the same `apart`, on different nodes."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from supvisors.core.reconciler.model import IN_PROGRESS, Application, Cluster, Outcome, Slot
+from supvisors.core.reconciler.status import next_attempt
+
+
+class Occupancy:
+    """The nodes on which the programs with `apart` are alive, or have been placed."""
+
+    def __init__(self, cluster: Cluster, slots: Iterable[Slot]) -> None:
+        self._cluster = cluster
+        self._by_name: defaultdict[str, Mapping[str, tuple[str, ...]]] = defaultdict(dict)
+        for slot in slots:
+            for run in slot.live_runs if slot.rule.apart else ():
+                self.add(slot, run.address)
+
+    def add(self, slot: Slot, host: str) -> None:
+        """Close the node of a host to the partners of a program."""
+        if name := slot.rule.apart:
+            nodes = self._by_name[name]
+            node = self._cluster.node(host)
+            self._by_name[name] = {**nodes, node: (*nodes.get(node, ()), slot.namespec)}
+
+    def apply(self, slot: Slot) -> Slot:
+        """Return a slot with its current `occupants`."""
+        return replace(slot, occupants=self._by_name[slot.rule.apart]) if slot.rule.apart else slot
+
+    def hold_for_restarts(self, application: Application, outcomes: Iterable[Outcome]) -> set[str]:
+        """Add the programs that are about to start again on their host; return their namespecs.
+
+        Otherwise a partner that waits for a node would take that of a program that restarts.
+        """
+        due = (o.slot for o in outcomes if o.slot.rule.apart and o.status.state in IN_PROGRESS)
+        ended = [(slot, slot.run) for slot in due if slot.run and not slot.live_runs]
+        held = set()
+        for slot, run in sorted(ended, key=lambda each: (-each[1].ended_at, each[0].namespec)):
+            host = next_attempt(self._cluster, application, self.apply(slot)).host
+            if host == run.address and not slot.unmet:  # it may require that partner
+                self.add(slot, run.address)
+                held.add(slot.namespec)
+        return held
