@@ -10,7 +10,7 @@
 #   setup.sh firefox  Debian's Firefox, for the web UI's test in `make live-long`
 #   setup.sh font  the font of the screenshots in the documentation
 #   setup.sh net   ip, for network namespaces
-#   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy and the OpenAPI tools
+#   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy, HAProxy, dnsmasq and the OpenAPI tools
 #   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
 #   setup.sh top   tmux, for the tests of `supvisors top`
 #   setup.sh notify  systemd-notify, for the tests of health checks
@@ -234,6 +234,10 @@ http)
     ensure openssl openssl
     unpack debian usr/bin/promtool caddy nginx prometheus ||
         say "could not download the Debian packages of Caddy, nginx and Prometheus"
+    unpack frontends usr/sbin/haproxy haproxy liblua5.3-0 liblua5.4-0 libopentracing-c-wrapper0 libopentracing1 \
+        libjemalloc2 dnsmasq-base libdbus-1-3 libjansson4 libmnl0 libnetfilter-conntrack3 libnfnetlink0 \
+        libnftables1 libnftnl11 libxtables12 ||
+        say "could not download the Debian packages of HAProxy and dnsmasq"
     install_openapi_tools || say "could not install the OpenAPI tools"
     ;;
 package)

@@ -52,7 +52,7 @@ class Requirement:
 def find_program(name: str) -> str | None:
     """Return the path of a program in `build/peers` or on the PATH, or None."""
     places = ("", "debian/usr/bin", "debian/usr/sbin", "openapi/bin", "redis/usr/bin")
-    folders = [PEERS / each for each in places]
+    folders = [PEERS / each for each in (*places, "frontends/usr/sbin")]
     return shutil.which(name, path=os.pathsep.join([*map(str, folders), *os.get_exec_path()]))
 
 
@@ -160,6 +160,8 @@ REQUIREMENTS = {
     "openssl": Requirement(_programs("openssl"), _apt("openssl")),
     "node": Requirement(_programs("node"), _apt("nodejs")),
     "nginx": Requirement(_programs("nginx"), _apt("nginx")),
+    "haproxy": Requirement(_programs("haproxy"), _apt("haproxy")),
+    "dnsmasq": Requirement(_programs("dnsmasq"), _apt("dnsmasq-base")),
     "redis": Requirement(_programs("redis-server", "redis-cli"), "run 'make setup'"),
     "caddy": Requirement(_programs("caddy"), _apt("caddy")),
     "prometheus": Requirement(_programs("prometheus", "promtool"), _apt("prometheus")),

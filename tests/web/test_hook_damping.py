@@ -87,6 +87,12 @@ def test_a_recovery_after_quick_retries_is_reported_within_a_minute() -> None:
     assert receiver.sent[-1].text.startswith("shop:web is RUNNING [")
 
 
+def test_a_hook_for_running_alone_gets_every_start_of_a_failing_program_at_once() -> None:
+    receiver = Receiver(state="RUNNING")
+    receiver.crash(20, pause_s=0)
+    assert len(receiver.sent) == 20
+
+
 def test_a_first_major_failure_is_reported_while_an_optional_program_keeps_failing() -> None:
     receiver = Receiver(on="application")
     for _ in range(20):

@@ -584,7 +584,7 @@ class Agent:
         health = summary.application_health if summary.master and summary.quorum else {}
         self._events.availability.observe(time.time_ns() // 1_000_000, health)
         port = self._config.settings.event_port if self._events.has_local_port else None
-        return SummaryUpdate(summary, port)
+        return SummaryUpdate(summary, port, self._core.ips())
 
     def _local_summary(self) -> ClusterSummary:
         view = self._router.complete_view(self._with_own_warnings(self._core.brief_view()))

@@ -90,6 +90,7 @@ class SummaryUpdate(msgspec.Struct, frozen=True, tag="summary"):
     summary: ClusterSummary
     #: None while another process holds the port, which could publish false statuses there.
     event_port: int | None
+    ips: dict[str, str] = {}
 
 
 class HttpWarnings(msgspec.Struct, frozen=True, tag="warnings"):

@@ -430,6 +430,10 @@ class Core:
         """
         return self._coordinator.own_name
 
+    def ips(self) -> dict[str, str]:
+        """Return the IP address that each host has last reported."""
+        return self._coordinator.ips()
+
     @property
     def is_removed(self) -> bool:
         """Whether this host was removed from the cluster."""

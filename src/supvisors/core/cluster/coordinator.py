@@ -150,6 +150,12 @@ class Coordinator:
         latest = peer.heartbeat.machine if peer.heartbeat is not None else None
         return latest or self.holders.holder(peer)
 
+    def ips(self) -> dict[str, str]:
+        """Return the IP address that each host has last reported."""
+        machines = {peer.name: self._machine_of(peer) for peer in self._addresses.peers}
+        machines[self._local.name] = self.own_name.machine
+        return {name: machine.ip for name, machine in machines.items() if machine and machine.ip}
+
     def load_table(self, saved: SavedTable | None) -> None:
         """Load the master's replicated records and the highest accepted master epoch from disk."""
         self.store.load(saved, self._incarnation)

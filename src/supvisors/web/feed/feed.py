@@ -68,6 +68,7 @@ class Feed:
         self.ring = MessageRing()
         self.cluster = self._synchroniser.cluster
         self.summary = ClusterSummary()
+        self.ips: dict[str, str] = {}
         self.counts: Counter[str] = Counter()
         self.is_joined = False
 
@@ -94,6 +95,7 @@ class Feed:
         elif self._port is None and update.event_port is not None:
             self._port = update.event_port
             self._link.connect(self._port)
+        self.ips = self.ips if update is None else update.ips
         self._update_summary(self.summary if update is None else update.summary)
 
     def tick(self) -> None:

@@ -107,7 +107,8 @@ class Damper:
         host = subject.addresses if subject.header == "health" else ()
         key = " ".join((subject.header, subject.process or subject.application, *host))
         is_match = matches_hook(self._hook, notification)
-        is_damped = self._failures.is_damped(now_ms, subject)
+        # A hook for RUNNING alone follows a program's location, for example to update DNS.
+        is_damped = self._hook.state != ("RUNNING",) and self._failures.is_damped(now_ms, subject)
         if is_match and is_damped:
             self._repeats.setdefault(key, Repeats(notification))
         if (repeats := self._repeats.get(key)) is None:

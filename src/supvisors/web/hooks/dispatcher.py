@@ -172,7 +172,7 @@ class HookDispatcher:
         subject = Subject("test", addresses=(local,))
         text = f"test message from hook {name} on {local}"
         if problem := await queue.try_once(
-            Notification(id_of("test", now_ms()), now_ms(), subject, text)
+            Notification(id_of("test", now_ms()), now_ms(), subject, text).with_ip(self._feed.ips)
         ):
             raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
@@ -220,5 +220,5 @@ class HookDispatcher:
             if notification.subject.header != "event":
                 self._store.changed()
             for name, damper in self._dampers.items():
-                if selected := damper.select(now_ms(), notification):
+                if selected := damper.select(now_ms(), notification.with_ip(self._feed.ips)):
                     self._queues[name].add(selected)

@@ -44,6 +44,12 @@ class Notification(msgspec.Struct, frozen=True):
     text: str
     data: dict[str, Any] = {}
     count: int = 1
+    ip: str = ""
+
+    def with_ip(self, ips: Mapping[str, str]) -> Notification:
+        """Return a copy with the IP addresses of the subject's hosts, as far as `ips` has them."""
+        known = (ips[name] for name in self.subject.addresses if name in ips)
+        return msgspec.structs.replace(self, ip=", ".join(known))
 
 
 def id_of(header: str, *parts: object) -> str:
@@ -117,6 +123,7 @@ def render(
         "application": subject.application,
         "process": subject.process,
         "address": ", ".join(subject.addresses),
+        "ip": notification.ip,
         "time": datetime.fromtimestamp(notification.t // 1000, UTC).isoformat(),
     }
     variables = {name: printable(value) for name, value in values.items()}
