@@ -20,7 +20,9 @@ from tests.package.hosts import Host
 
 #: The network namespace from which the requests are sent.
 CLIENT = "client"
-PROGRAMS = ("redis", "celery", "gunicorn", "nginx")
+PROGRAMS = ("redis", "celery", "gunicorn", "nginx", "supvisors-ip")
+#: The floating address in `shop/supervisor.conf`.
+SERVICE_IP = "10.77.0.50"
 UNIT_CGROUP = "system.slice/supervisor.service"
 PERIOD_S = 0.1
 HEALTH_PERIOD_S = 1.0
@@ -64,11 +66,7 @@ def status_of(host: Host) -> dict[str, Any]:
 
 
 class Observer:
-    """Records the observations of all hosts.
-
-    Like a load balancer with health checks, the client tries every host all the time. A host that
-    is down therefore does not delay the requests to the others.
-    """
+    """Records the observations of all hosts. The client knows only the floating address."""
 
     def __init__(self, hosts: Mapping[str, Host]) -> None:
         self._hosts = hosts
@@ -93,9 +91,9 @@ class Observer:
     def running(self) -> Iterator[None]:
         """Record observations until the context ends."""
         loops = [partial(self._repeat, self._sample_copies, PERIOD_S)]
+        requests = partial(self._repeat, self._send_request, PERIOD_S)
+        loops.append(partial(self._hosts["alpha"].net.inside, CLIENT, requests))
         for host in self._hosts.values():
-            requests = partial(self._repeat, partial(self._send_request, host), PERIOD_S)
-            loops.append(partial(host.net.inside, CLIENT, requests))
             loops.append(partial(self._repeat, partial(self._sample_health, host), HEALTH_PERIOD_S))
         threads = [threading.Thread(target=loop) for loop in loops]
         for thread in threads:
@@ -120,9 +118,9 @@ class Observer:
         if health := status_of(host).get("application_health", {}).get("shop"):
             self._health.append((time.monotonic(), health))
 
-    def _send_request(self, host: Host) -> None:
+    def _send_request(self) -> None:
         order = uuid.uuid4().hex
-        connection = http.client.HTTPConnection(host.net.ip(host.name), timeout=CONNECT_TIMEOUT_S)
+        connection = http.client.HTTPConnection(SERVICE_IP, timeout=CONNECT_TIMEOUT_S)
         with closing(connection), suppress(OSError, http.client.HTTPException):
             connection.request("GET", f"/?{order}")
             connection.sock.settimeout(RESPONSE_TIMEOUT_S)

@@ -62,6 +62,8 @@ class Net:
         losses: the same for each pair.
     """
 
+    DEVICE_TYPE = _IFF_TUN
+
     def __init__(self, names: Sequence[str], seed: int = 1) -> None:
         number = next(_nets)
         self.names = tuple(names)
@@ -106,7 +108,8 @@ class Net:
         fd = os.open(TUN_PATH, os.O_RDWR | os.O_NONBLOCK)
         device = self._devices[name]
         space = self._spaces[name]
-        fcntl.ioctl(fd, _TUNSETIFF, struct.pack("16sH", device.encode(), _IFF_TUN | _IFF_NO_PI))
+        flags = self.DEVICE_TYPE | _IFF_NO_PI
+        fcntl.ioctl(fd, _TUNSETIFF, struct.pack("16sH", device.encode(), flags))
         self._fds[name] = fd
         _ip("link", "set", device, "netns", space)
         self.add_address(name)

@@ -17,6 +17,7 @@ from supvisors import __version__
 from tests.live.harness import wait_for
 from tests.live.netns import Net
 from tests.package.debian_root import OWN_RELEASE, RELEASE, ROOT, debian_root
+from tests.package.ethernet import Ethernet
 
 BOOT = Path(__file__).with_name("boot.sh")
 PACKAGE_DIRECTORY = ROOT / ("dist" if RELEASE == OWN_RELEASE else f"build/deb-{RELEASE}")
@@ -224,7 +225,7 @@ def debian_hosts(
         guests: further namespaces on the same network, for example for a client.
     """
     root = root or debian_root()
-    net = Net((*names, *guests))
+    net = Ethernet((*names, *guests))
     with ExitStack() as stack:
         stack.callback(net.close)
         net.open()

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from tests.live.harness import wait_for
+from tests.live.netns import NETWORK
 from tests.package.debian_root import ROOT
 from tests.package.hosts import MARKS, Host
 from tests.package.pages import (
@@ -20,7 +21,7 @@ from tests.package.pages import (
 
 pytestmark = MARKS
 
-TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text()
+TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text().replace("192.0.2", NETWORK)
 TIME_MAX_S = 600
 
 
@@ -41,7 +42,7 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
     parts = sections(TUTORIAL)
     *set_up, kill = (text for title, text in parts.items() if title[0].isdigit())
     later = [text for title, text in parts.items() if not title[0].isdigit() and steps(text)]
-    bring_back, own_program, clean_up = later
+    bring_back, own_program, switch_off, clean_up = later
     lines, commands = count_commands("".join([*set_up, kill]))
     assert lines <= 12
 
@@ -62,11 +63,20 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
         run_page(alpha, bring_back)
         assert example_host(hosts) == "beta"
         run_page(alpha, own_program)
-        assert len(wait_for(lambda: hosts_running(hosts, "sleep infinity"), every_s=0.5)) == 1
+        run_page(alpha, switch_off)
+        beta = hosts["beta"]
+        wait_for(lambda: not beta.is_on, "the shutdown of beta")
+        beta.power_off()
+        assert hosts["gamma"].run(f"curl -sS http://{NETWORK}.50:8000/") == "alpha"
+        beta.power_on()
+        beta.wait_until_booted()
+        alpha.wait_for("supvisors status --check")
+        assert hosts_running(hosts, "python3 -m http.server.*") == ["alpha"]
         run_page(alpha, clean_up)
         for host in hosts.values():
             host.wait_for("supervisorctl pid")
             assert "supvisors" not in host.run("ps -eww -o args")
+            assert f"{NETWORK}.50" not in host.run("ip address")
 
         # The tutorial kills only the processes. Start again, and let the whole host fail.
         run_page(alpha, "".join(set_up))
