@@ -38,6 +38,17 @@ def assert_failover_after_power_failure(hosts: Mapping[str, Host]) -> None:
     print(f"The application answered {time.monotonic() - began_s:.0f} s after a power failure.")
 
 
+def assert_myapp_stays_on_alpha_when_beta_returns(hosts: Mapping[str, Host]) -> None:
+    beta = hosts["beta"]
+    wait_for(lambda: not beta.is_on, "the shutdown of beta")
+    beta.power_off()
+    assert hosts["gamma"].run(f"curl -sS http://{NETWORK}.50:8000/") == "alpha"
+    beta.power_on()
+    beta.wait_until_booted()
+    hosts["alpha"].wait_for("supvisors status --check")
+    assert hosts_running(hosts, "python3 -m http.server.*") == ["alpha"]
+
+
 def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
     parts = sections(TUTORIAL)
     *set_up, kill = (text for title, text in parts.items() if title[0].isdigit())
@@ -64,14 +75,7 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
         assert example_host(hosts) == "beta"
         run_page(alpha, own_program)
         run_page(alpha, switch_off)
-        beta = hosts["beta"]
-        wait_for(lambda: not beta.is_on, "the shutdown of beta")
-        beta.power_off()
-        assert hosts["gamma"].run(f"curl -sS http://{NETWORK}.50:8000/") == "alpha"
-        beta.power_on()
-        beta.wait_until_booted()
-        alpha.wait_for("supvisors status --check")
-        assert hosts_running(hosts, "python3 -m http.server.*") == ["alpha"]
+        assert_myapp_stays_on_alpha_when_beta_returns(hosts)
         run_page(alpha, clean_up)
         for host in hosts.values():
             host.wait_for("supervisorctl pid")
