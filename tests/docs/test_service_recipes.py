@@ -10,9 +10,9 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from functools import partial
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from xmlrpc.client import Fault
 
 import pytest
 
@@ -102,6 +102,21 @@ def wait_for_responses(cluster: NetCluster, *candidates: str) -> str:
     return wait_for(responding_host, lambda: f"{seen}\n{cluster.logs()}", every_s=1)
 
 
+def master_of(cluster: NetCluster) -> str:
+    return str(wait_for(lambda: cluster.wait_agreement()["master"], cluster.logs, every_s=1))
+
+
+def move_to(cluster: NetCluster, name: str) -> None:
+    def has_moved() -> bool:
+        with suppress(Fault):  # the cluster is still starting, or resolving a conflict
+            cluster.by_name[name].rpc().supvisors.restart_application("LOCAL", "shop")
+            return copies(cluster, "shop:web") == [name]
+        return False
+
+    wait_for(has_moved, cluster.logs, every_s=1)
+    wait_for_responses(cluster, name)
+
+
 @pytest.mark.needs("netns", "curl", *SERVERS)
 def test_clients_follow_the_service_through_a_partition_and_the_loss_of_the_master(
     tmp_path: Path,
@@ -129,21 +144,15 @@ def test_clients_follow_the_service_through_a_partition_and_the_loss_of_the_mast
         def disconnect(name: str) -> None:
             net.partition([name], [each for each in net.names if each != name])
 
-        def move_to(name: str) -> None:
-            api = cluster.by_name[name].rpc().supvisors
-            api.restart_application("LOCAL", "shop")
-            wait_for_responses(cluster, name)
-
-        wait_for(partial(copies, cluster, "shop:web"), cluster.logs, every_s=0.5)
-        follower = cluster.others(cluster.status("alpha")["master"])[0]
-        move_to(follower)
+        follower = cluster.others(master_of(cluster))[0]
+        move_to(cluster, follower)
         disconnect(follower)
         wait_for_responses(cluster, *cluster.others(follower))
         net.heal()
         wait_for_responses(cluster, *NAMES)
 
-        master = cluster.wait_agreement()["master"]
-        move_to(master)
+        master = master_of(cluster)
+        move_to(cluster, master)
         disconnect(master)
         cluster.kill_host(master)
         wait_for_responses(cluster, *cluster.others(master))
