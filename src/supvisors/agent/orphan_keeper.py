@@ -412,5 +412,6 @@ class OrphanKeeper:
             exit_facts,
             change.cause,
             index=before.index,
+            program=before.program,
         )
         self._handle_input(change)

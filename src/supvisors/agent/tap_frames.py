@@ -66,6 +66,7 @@ class ProcessFrame(msgspec.Struct):
     again: bool
     timing: tuple[int, int, int]
     index: int | None = None
+    program: str = ""
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -333,6 +334,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         again=again,
         timing=after.timing if after is not None else DEFAULT_TIMING,
         index=after.index if after is not None else None,
+        program=after.program if after is not None else "",
     )
 
 
@@ -354,6 +356,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         again=frame.again,
         timing=Timing(*frame.timing),
         index=frame.index,
+        program=frame.program[:TEXT_LENGTH_MAX],
     )
 
 

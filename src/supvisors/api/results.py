@@ -397,6 +397,14 @@ class SlotBody(TypedDict):
     hint: str
 
 
+class ScaleBody(TypedDict):
+    """How many of the `numprocs` processes of a managed `GROUP:PROGRAM` may run."""
+
+    program: str
+    count: int
+    numprocs: int
+
+
 class WhyBody(StateBody):
     """The reasons for the state of a process. `arguments` is empty for the role `watch`."""
 
@@ -415,6 +423,7 @@ class WhyBody(StateBody):
     places: list[PlaceBody]
     restarts: int
     transitions: list[TransitionBody]
+    scale: NotRequired[ScaleBody]
 
 
 class ProcessReasonBody(TypedDict):

@@ -474,7 +474,7 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
             check_range(timing.startsecs, timing.startretries, timing.stopwaitsecs)
             check_range(process.index or 0)
             check_process_names("a group or process name", process.group, process.name)
-            check_texts(process.cause)
+            check_texts(process.cause, process.program)
             _check_expected(process.state, process.expected)
             _check_exit(process.exit)
         except InvalidValueError as error:

@@ -76,7 +76,8 @@ def load_command(name: str) -> Any:
         # Typer would otherwise evaluate the annotations four times.
         function.__annotations__ = get_type_hints(function, include_extras=True)
         command = typer.Typer(add_completion=False, rich_markup_mode=None)
-        command.command()(function)
+        # A negative count is an argument, so that its error can give the valid range.
+        command.command(context_settings={"ignore_unknown_options": name == "scale"})(function)
     command.info.cls = _Group
     parser = typer.main.get_command(command)
     _accept_conf_before_subcommands(parser)

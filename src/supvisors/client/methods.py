@@ -378,6 +378,10 @@ class CommandMethods:
         """Resolve a conflict by keeping the copy on one host and stopping the others."""
         self._call("keep_copy", namespec, address, wait, is_slow=wait)
 
+    def scale(self, name: str, count: int, *, wait: bool = True) -> results.ControlBody:
+        """Set how many processes of a program run, without restarting the others."""
+        return cast("results.ControlBody", self._call("scale", name, count, wait, is_slow=wait))
+
     def enable(self, namespec: str) -> None:
         """Allow processes to be started again."""
         self._call("enable", namespec)
@@ -551,6 +555,7 @@ class AsyncCommandMethods:
     restart_on_host = _async(CommandMethods.restart_on_host)
     move_process = _async(CommandMethods.move_process)
     keep_copy = _async(CommandMethods.keep_copy)
+    scale = _async(CommandMethods.scale)
     enable = _async(CommandMethods.enable)
     disable = _async(CommandMethods.disable)
     plan_start = _async(CommandMethods.plan_start)

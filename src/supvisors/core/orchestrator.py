@@ -114,6 +114,8 @@ class Orchestrator:
         self.rules = rules
         self.desired = DesiredStates(shared, self._table, policy.extra_args)
         self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
+        #: The applications that may have processes to which a count has yet to be applied.
+        self._to_scale: set[str] = set()
         self._cleanup = Cleanup(shared, self._table, self.desired)
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
         self._leases = HostLeases(shared, coordinator, self._hosts)
@@ -396,6 +398,7 @@ class Orchestrator:
             self._cleanup.note_listed(namespec, address.name)
             if not self._is_member:
                 self.slots.forget_candidates(namespec)
+                self._to_scale.add(application_of(namespec))
                 self.reconciler.mark(self.slots.key_at(namespec, address.name))
                 self.reconciler.update_load(address.name)
         if self._table.has_changes:
@@ -436,6 +439,7 @@ class Orchestrator:
                 self.reconciler.mark_application(name)
         elif ":" in record.name:
             self.reconciler.mark_program(record.name)
+            self._to_scale.add(application_of(record.scale.subject))
         else:
             self.reconciler.mark_application(record.name)
 
@@ -536,6 +540,10 @@ class Orchestrator:
         self.reconciler.may_act &= self._table.is_writable
         if self.reconciler.may_act and not self.reconciler.is_up_to_date:
             self.desired.apply_pattern_stops(self.reconciler.queued)
+            for program, scale in list(self.desired.counts.items()) if self._to_scale else ():
+                if application_of(program) in self._to_scale:
+                    self.desired.merge(self.slots.scaled(scale))
+            self._to_scale.clear()
             if self.desired.has_changes:
                 self._collect_changes()
         if changed := self.reconciler.advance(conciliation):

@@ -141,7 +141,7 @@ class StatusPublisher:
             share = share_of(
                 process.status, process.rule, progress, has_failed_check=process.failed_checks > 0
             )
-            if formula:
+            if formula and (process.is_ready or not progress.is_spare):
                 value = process.is_ready or has_exited_as_expected(process.status, progress)
         self._applications.count(process.group, process.counted, share)
         self._applications.set_operand(process.group, formula, process.name, value)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from supvisors.core.protocol.records import Cause
 from supvisors.domain.model import ConciliationStrategy, ExtraArgs
 from supvisors.domain.patterns import HINT, PatternError
 
@@ -13,6 +14,21 @@ NO_CONFLICT: Final = (
 USER_STRATEGY: Final = (
     "a strategy is needed, and the USER strategy does not resolve conflicts. Hint: choose one of "
 ) + ", ".join(each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER)
+
+
+def surplus(named: str, scale: Cause) -> str:
+    """Return the message for an attempt to start a process above the count of its program."""
+    return (
+        f"{named} cannot start, because {scale.subject} is scaled to {scale.count}. Hint: raise "
+        f"the count with 'supvisors scale {scale.subject} N'"
+    )
+
+
+def bad_count(program: str, count: int, maximum: int) -> str:
+    """Return the message for a count that is negative or above `numprocs`."""
+    more = ", or raise numprocs and run 'supvisors cluster update'" if count > 0 else ""
+    why = f"its numprocs is {maximum}" if count > 0 else "the count is negative"
+    return f"cannot scale {program} to {count}: {why}. Hint: choose 0 to {maximum}{more}"
 
 
 def disabled(named: str) -> str:

@@ -23,9 +23,9 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice
 
-IntentState = Literal["auto", "started", "stopped", "disabled", "drained"]
+IntentState = Literal["auto", "started", "stopped", "disabled", "surplus", "drained"]
 #: The intents that keep a process from starting.
-HELD: Final[frozenset[IntentState]] = frozenset({"stopped", "disabled"})
+HELD: Final[frozenset[IntentState]] = frozenset({"stopped", "disabled", "surplus"})
 
 
 def replica_name(namespec: str, address: str) -> str:
@@ -227,6 +227,7 @@ class ProcessExplanation:
         transitions: its latest state changes, oldest first.
         slots: sorted by host. An unmanaged program has none unless Supvisors has started it.
         arguments: the extra arguments of its next start.
+        scale: its `GROUP:PROGRAM`, the count and `numprocs`, if it can be scaled.
     """
 
     status: ProcessStatus
@@ -240,3 +241,4 @@ class ProcessExplanation:
     transitions: tuple[Transition, ...]
     slots: tuple[SlotStatus, ...] = ()
     arguments: str = ""
+    scale: tuple[str, int, int] | None = None

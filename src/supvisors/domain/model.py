@@ -230,6 +230,7 @@ class ProcessInfo:
         again: it is EXITED, and Supervisor is about to restart it automatically.
         timing: its configured timing options.
         index: `process_num` minus `numprocs_start`, or None if its name does not use `process_num`.
+        program: the name in its `[program:x]` section, or '' if that is not known.
     """
 
     group: str
@@ -244,6 +245,7 @@ class ProcessInfo:
     again: bool = False
     timing: Timing = DEFAULT_TIMING
     index: int | None = None
+    program: str = ""
 
     @property
     def namespec(self) -> str:

@@ -265,6 +265,7 @@ class Instruction:
         keeps_running: see `ProcessRule.keeps_running`.
         defers_autorestart: while the agent is connected, a run that has been ready ends as
             RESTART_DUE instead of continuing with `autorestart`.
+        surplus_of: the `GROUP:PROGRAM` whose count keeps this process from starting, or ''.
     """
 
     namespec: str
@@ -285,6 +286,7 @@ class Instruction:
     is_sequenced: bool = False
     keeps_running: bool = False
     defers_autorestart: bool = False
+    surplus_of: str = ""
 
 
 @dataclass(frozen=True, slots=True)

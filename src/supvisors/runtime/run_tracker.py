@@ -58,6 +58,7 @@ class Rejection(Enum):
     LEAVING = auto()
     ALIVE = auto()
     DISABLED = auto()
+    SURPLUS = auto()
     STOPPED = auto()
     #: The program is new on a member, which cannot know yet whether it was stopped.
     UNCHECKED = auto()
@@ -329,7 +330,8 @@ class RunTracker:
         if run is None or run.phase is not Phase.RESTART_DUE or self.is_stopped(namespec):
             return None
         instruction = self.instruction(namespec)
-        return None if instruction.assigned_to or instruction.is_disabled else run
+        is_held = instruction.is_disabled or instruction.surplus_of
+        return None if instruction.assigned_to or is_held else run
 
     def _take_back_restart(self, namespec: str) -> None:
         """Begin the run that the master would begin for a deferred `autorestart`, if there is one.
@@ -789,6 +791,8 @@ class RunTracker:
             return Rejection.LEAVING
         if run is not None and run.is_alive:
             return Rejection.ALIVE
+        if self.instruction(namespec).surplus_of:
+            return Rejection.SURPLUS
         return Rejection.DISABLED if self.instruction(namespec).is_disabled else None
 
     def _is_unchecked(self, namespec: str) -> bool:

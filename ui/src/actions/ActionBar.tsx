@@ -230,7 +230,7 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
   const [entered, setMore] = useState<Params>({});
   const [hasOption, setOption] = useState(false);
   const more: Params = { ...entered, ...(hasOption && option?.params) };
-  const isMissing = !!field && !more[field.param];
+  const isMissing = !!field && (more[field.param] ?? "") === "";
   const [command = "plan_start", params] = action.dryRun ?? [];
   const { conflicts, intents, master, rules } = clusterSummary.value;
   const version = JSON.stringify([conflicts, intents, master, rules]);
@@ -269,7 +269,7 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
             label={field.label}
             value={`${more[field.param] ?? ""}`}
             options={[["", "choose…"], ...field.options()]}
-            choose={(value) => setMore({ [field.param]: value })}
+            choose={(value) => setMore({ [field.param]: value && (field.parse?.(value) ?? value) })}
           />
         </div>
       ) : (

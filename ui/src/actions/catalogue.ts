@@ -1,6 +1,6 @@
 // All actions of the web UI and the confirmation that each needs. The server defines the roles.
 import { computed } from "@preact/signals";
-import type { DryRun, Outcome, ParamsOf, Returning } from "../api/types";
+import type { DryRun, Outcome, ParamsOf, Returning, Why } from "../api/types";
 import { applications, clusterSummary, hosts, processes, revision, seenBy } from "../state/cluster";
 import { copiesOf, isReachable, managed, members } from "../state/copies";
 import { formatList } from "../state/format";
@@ -11,7 +11,12 @@ type Call = {
     command: C;
     params: ParamsOf<C>;
     /** A parameter that the user must enter or choose. It is passed to the dry run too. */
-    field?: { param: keyof ParamsOf<C>; label: string; options?: () => string[] };
+    field?: {
+      param: keyof ParamsOf<C>;
+      label: string;
+      options?: () => string[];
+      parse?: (text: string) => number;
+    };
     /** Parameters that the user can add with a checkbox. They are passed to the dry run too. */
     option?: { label: string; params: Partial<ParamsOf<C>> };
   };
@@ -121,11 +126,32 @@ function moveAction(namespec: string): Untitled {
   };
 }
 
-export function processActions(namespec: string, isRequired: boolean): Action[] {
+const scaleAction = ({ program, count, numprocs }: NonNullable<Why["scale"]>): Untitled => ({
+  label: "Scale",
+  title: `Scale ${program}`,
+  command: "scale",
+  params: { name: program, count },
+  field: {
+    param: "count",
+    label: "Number of processes",
+    options: () => Array.from({ length: numprocs + 1 }, (_, each) => `${each}`),
+    parse: Number,
+  },
+  consequence: `The count is now ${count} of ${numprocs}. Processes above the new count stop, and none is restarted.`,
+});
+
+export function processActions(
+  namespec: string,
+  isRequired: boolean,
+  scale?: Why["scale"],
+): Action[] {
   const params = { namespec };
   const where = formatList(placesOf(namespec));
   const disabled = disabledProcessReason(namespec);
-  const cannotStart = disabled || (!lacksCopy(namespec) && ALREADY_RUNNING);
+  const surplus =
+    intents.value.get(`process ${namespec}`)?.wanted === "surplus" &&
+    "the process is above the count; use Scale";
+  const cannotStart = disabled || surplus || (!lacksCopy(namespec) && ALREADY_RUNNING);
   const stops = where ? `The process stops on ${where}.` : "The process is not running.";
   const failure = isRequired
     ? ` Because it is required, ${namespec.split(":")[0]} will report a major failure.`
@@ -147,12 +173,14 @@ export function processActions(namespec: string, isRequired: boolean): Action[] 
       consequence: `${stops} ${STAYS_STOPPED}${failure}`,
     },
     moveAction(namespec),
+    ...(scale ? [scaleAction(scale)] : []),
     {
       label: "Start here",
       command: "start_args",
       params,
       off:
         disabled ||
+        surplus ||
         (placesOf(namespec).includes(seenBy.value) && `${ALREADY_RUNNING} on ${seenBy.value}`),
       consequence: `The process starts on ${seenBy.value}, which serves this page, regardless of the rules. This works without a master.${
         where && ` It also runs on ${where}, so this may cause a conflict.`

@@ -77,6 +77,7 @@ function refused({ fault, message }: ApiError): Result {
 /** Matches a plan by its cause and target, because the request ID arrives only with the outcome. */
 function isPlanOf({ command, params }: Action, plan: Plan): boolean {
   if (command === "conciliate") return plan.cause === "conflict";
+  if (command === "scale") return plan.cause === command;
   if (command === "drain") return plan.cause === command && plan.address === params.name;
   const target = "name" in params ? params.name : "namespec" in params && params.namespec;
   const isTarget = (name: string) =>

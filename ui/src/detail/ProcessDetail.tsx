@@ -22,6 +22,7 @@ const WANTED: Record<string, string> = {
   started: "started; no operator has stopped it since",
   stopped: "stopped until an operator starts it",
   disabled: "disabled; cannot start until it is enabled",
+  surplus: "scaled down until an operator raises the count",
 };
 
 const MEASURES: Measure<ProcessSample>[] = [
@@ -53,8 +54,10 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
                   why.managed || why.wanted !== "auto"
                     ? (WANTED[why.wanted] ?? why.wanted)
                     : "not in the rules file, so Supervisor controls it",
-                "Requested by":
-                  why.wanted === "stopped" || why.wanted === "disabled" ? why.wanted_why : "",
+                "Requested by": ["stopped", "disabled", "surplus"].includes(why.wanted)
+                  ? why.wanted_why
+                  : "",
+                Count: why.scale ? `${why.scale.count} of ${why.scale.numprocs}` : "",
                 "Last decision": why.decided,
                 Arguments: why.arguments,
                 ...placesOf(why),
@@ -179,7 +182,7 @@ export function ProcessDetail({ name }: { name: string }) {
       actions={
         <ActionBar
           place={`process:${name}`}
-          actions={processActions(name, !!why.value?.rule.required)}
+          actions={processActions(name, !!why.value?.rule.required, why.value?.scale)}
         />
       }
       tabs={{

@@ -40,12 +40,14 @@ export function placesText(body: ProcessBody | undefined): string {
   );
 }
 
+const MARKS: Record<string, string> = { stopped: "kept stopped", surplus: "scaled down" };
+
 export function ProcessMarks({ name }: { name: string }) {
   const wanted = intents.value.get(`process ${name}`)?.wanted;
   return (
     <>
       {clusterSummary.value.conflicts.includes(name) && <span class="mark bad">conflict</span>}
-      {wanted && <span class="mark">{wanted === "stopped" ? "kept stopped" : wanted}</span>}
+      {wanted && <span class="mark">{MARKS[wanted] ?? wanted}</span>}
     </>
   );
 }

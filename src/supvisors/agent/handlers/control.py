@@ -51,6 +51,8 @@ def startable_here(context: CommandContext, named: str, extra_args: str) -> dict
     """Validate a start on this host, and return the state of each of its processes here."""
     view = context.view
     targets = _startable(context, named)
+    counted = tuple(n for n in targets if lookup.desired_state(view, "process", n) != "surplus")
+    targets = counted or targets  # the plugin explains why these cannot start
     here = {e.info.namespec: e.info.state for e in view.infos if e.address == view.local}
     missing = [name for name in targets if name not in here]
     if missing:

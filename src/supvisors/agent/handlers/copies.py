@@ -142,7 +142,7 @@ class _Expectation:
         if not self._rules.is_managed(info.group) or rule.wait_exit:
             return None
         desired = self._desired_states.get((name, ""), "auto")
-        if desired == "stopped" or (desired in HELD and not present):
+        if desired in ("stopped", "surplus") or (desired in HELD and not present):
             return 0
         if not present:
             application = self._rules.application(info.group)

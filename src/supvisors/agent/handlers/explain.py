@@ -28,7 +28,7 @@ def why(context: CommandContext, named: str) -> results.WhyBody:
     if found is None:  # removed since the view was made
         raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
     offsets_ms = clock_offsets_ms(context)
-    return {
+    body: results.WhyBody = {
         "namespec": name,
         "statecode": int(found.status.state),
         "statename": found.status.state.name,
@@ -47,6 +47,10 @@ def why(context: CommandContext, named: str) -> results.WhyBody:
         "restarts": found.restarts,
         "transitions": [_transition(each, offsets_ms) for each in found.transitions],
     }
+    if found.scale is not None:
+        program, count, numprocs = found.scale
+        body["scale"] = {"program": program, "count": count, "numprocs": numprocs}
+    return body
 
 
 def why_application(context: CommandContext, name: str) -> list[results.ProcessReasonBody]:

@@ -7,6 +7,7 @@ whose start and stop order then applies. The previews in `what_if` call the same
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
 from supvisors.agent.handlers import control, lookup
 from supvisors.agent.handlers.context import (
@@ -16,7 +17,14 @@ from supvisors.agent.handlers.context import (
     Verified,
 )
 from supvisors.agent.handlers.outcome import UP_STATES, Outcome
-from supvisors.core.protocol.inputs import DirectCommand
+from supvisors.api.results import ControlBody
+from supvisors.base.unknown_names import listed, unknown_name
+from supvisors.core import rejections
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
+from supvisors.core.protocol.messages import Request
+from supvisors.core.reconciler.model import Reason, State
+
+_IDLE: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED)
 
 
 def start_programs(
@@ -33,7 +41,8 @@ def start_programs(
     names = lookup.namespecs(context.view, name)
     if not address and (ordered := control.start_order(context, name)):
         names = [each for each, rule in ordered.items() if not rule.wait_exit]
-    enabled = [n for n in names if lookup.desired_state(context.view, "process", n) != "disabled"]
+    held = ("disabled", "surplus")
+    enabled = [n for n in names if lookup.desired_state(context.view, "process", n) not in held]
     host = context.view.local if here and _is_direct(context, name) else address
     outcome = Outcome(name, enabled, host, wait)
     return Verified(request, "ALREADY_STARTED", partial(outcome.of_start, extra_args))
@@ -59,6 +68,46 @@ def restart_programs(
     outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
     request = partial(_restart_request, context, name, strategy, address, extra_args, rolling, wait)
     return Verified(request, None, outcome.of_restart)
+
+
+def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferred[ControlBody]:
+    """Set how many of a program's `numprocs` processes may run."""
+    group = name.partition(":")[0]
+    program = name if ":" in name else f"{name}:{name}"
+    infos = (each.info for each in context.view.infos if each.info.program)
+    programs = {info.namespec: f"{info.group}:{info.program}" for info in infos}
+    names = [each for each in programs if programs[each] == program]
+    if not names:
+        text = unknown_name("program", name, set(programs.values()), programs)
+        raise CommandRejectedError("BAD_NAME", text)
+    if not context.rules.is_managed(group):
+        raise CommandRejectedError(
+            "FAILED",
+            f"cannot scale {program}: {group} is not in the rules. Hint: add <application name="
+            f"\"{group}\"><failover>spread</failover></application> and run 'supvisors rules apply'",
+        )
+    if not 0 <= count <= len(names):
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", rejections.bad_count(program, count, len(names))
+        )
+    lookup.check_master(context.view)
+    lookup.check_quorum(context.view)
+
+    def result(_: str) -> ControlBody:
+        found = context.why_application(group) if wait else {}
+        idle = [
+            n
+            for n in names
+            if (s := found.get(n)) and s.state in _IDLE and s.reason != Reason.SURPLUS
+        ]
+        note = (
+            f"scaling does not start the stopped {listed(idle)}. Hint: see 'supvisors why {group}'"
+        )
+        text = f"{program} is scaled to {count} of {len(names)}"
+        return {"changed": True, "message": text, "notes": [note] if idle else []}
+
+    request = Request("scale", (program,), count=count)
+    return Deferred(lambda request_id: MasterRequest(request_id, request, wait), result)
 
 
 def _start_request(

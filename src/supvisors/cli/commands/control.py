@@ -234,6 +234,24 @@ def move(
     print_result("move_process", True, text, as_json)
 
 
+def scale(
+    name: Annotated[str, typer.Argument(metavar="GROUP:PROGRAM", help="A program with numprocs.")],
+    count: Annotated[int, typer.Argument(metavar="N", help="The count, from 0 to numprocs.")],
+    no_wait: NoWaitOption = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Set how many processes of a program run.
+
+    The first N processes run and the others stop. None is restarted, and a stopped application
+    stays stopped. The count is stored until you change it.
+    """
+    agent = connect(conf)
+    _run(
+        agent, partial(agent.scale, name, count, wait=not no_wait), name.partition(":")[0], as_json
+    )
+
+
 def _run(agent: AgentClient, call: partial[ControlBody], name: str, as_json: bool) -> None:
     outcome = with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
     for note in outcome["notes"]:

@@ -43,7 +43,11 @@ if TYPE_CHECKING:
 #: Printed by `--check` if there are no warnings, because Nagios requires a line of output.
 NO_WARNINGS_TEXT: Final = "OK: no warnings"
 #: The labels of the intents that keep a process from running.
-_INTENT_LABELS: Final = {"stopped": "stopped by an operator", "disabled": "disabled"}
+_INTENT_LABELS: Final = {
+    "stopped": "stopped by an operator",
+    "disabled": "disabled",
+    "surplus": "scaled down",
+}
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
 #: If a process runs on more hosts than this, only the number of hosts is shown.
@@ -275,7 +279,8 @@ def show_status(
         from supvisors.cli.commands.plans import print_plans
 
         print_plans(console, found["plans"])
-    notes = found["notes"]
+    scales = (f"scaled by {e['why']}" for e in found["intents"] if e["wanted"] == "surplus")
+    notes = [*found["notes"], *dict.fromkeys(scales)]
     # Other problems would only repeat their one warning.
     summaries = [
         each["title"]

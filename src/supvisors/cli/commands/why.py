@@ -35,6 +35,7 @@ _INTENT_TEXTS: Final = {
     "started": "started, and not stopped by an operator since",
     "stopped": "stopped, until an operator starts it",
     "disabled": "disabled, and cannot be started",
+    "surplus": "scaled down, until an operator raises the count",
 }
 
 
@@ -137,6 +138,8 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
         yield "wanted", f"{_INTENT_TEXTS.get(found['wanted'], found['wanted'])}{by}"
+    if scale := found.get("scale"):
+        yield "count", f"{scale['program']} is scaled to {scale['count']} of {scale['numprocs']}"
     if found["arguments"]:
         yield "args", found["arguments"]
     if found["decided"] and all(found["decided"] != slot["why"] for slot in found["slots"]):

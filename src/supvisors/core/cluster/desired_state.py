@@ -43,6 +43,7 @@ class DesiredStates:
         timestamp: the highest known timestamp. No timestamp in the table's assignments exceeds it.
         version: increases whenever members must fetch their records and locations again.
         locations: the host to which the master has assigned each single-instance program.
+        counts: the latest `scale` of each program, by `GROUP:PROGRAM`.
         affected: the applications and programs whose desired state or location has changed, so
             that the plugin in the local supervisord may need an update.
     """
@@ -57,6 +58,7 @@ class DesiredStates:
         self.timestamp = RULES.timestamp
         self.version = 0
         self.locations: dict[str, Location] = {}
+        self.counts: dict[str, Cause] = {}
         self.affected = ChangeFeed()
         self._records: dict[Key, DesiredState] = {}
         self._replicas: dict[str, list[str]] = {}
@@ -110,7 +112,10 @@ class DesiredStates:
             is_started = rule.start_sequence > 0
             records.append(application if is_started else replace(application, start=NO_CAUSE))
         desired = DesiredState(namespec, replica, start=RULES if is_automatic else NO_CAUSE)
-        return desired.merge(*records)
+        desired = desired.merge(*records)
+        if desired.scale.timestamp and not self._processes.rules.is_managed(group):
+            return replace(desired, scale=NO_CAUSE, surplus=NO_CAUSE)
+        return desired
 
     def _of_scope(
         self, name: str, address: str, extra: Sequence[DesiredState]
@@ -202,7 +207,9 @@ class DesiredStates:
     def delete(self, key: Key) -> None:
         """Drop the record of a program or application that no longer exists."""
         _, name, address = key
-        del self._records[key]
+        program = self._records.pop(key).scale.subject
+        if program and all(each.scale.subject != program for each in self._records.values()):
+            del self.counts[program]
         if address:
             self._replicas[name].remove(address)
             if not self._replicas[name]:
@@ -247,6 +254,8 @@ class DesiredStates:
         if key not in self._records and after.name and after.address:
             self._replicas.setdefault(after.name, []).append(after.address)
         self._records[key] = after
+        if program := after.scale.subject:
+            self.counts[program] = max(after.scale, self.counts.get(program, NO_CAUSE))
         self._changed[key] = None
         self.version += 1
         self.raise_timestamp(after.timestamp)

@@ -116,6 +116,8 @@ def _why_skipped(request: Request, slot: Slot) -> str:
         return explain.left_running(slot, is_drain=True) if is_there else ""
     if slot.namespec not in request.names and slot.namespec.partition(":")[0] not in request.names:
         return ""
+    if slot.desired.is_surplus:
+        return ""
     is_restart = request.action in ("restart_application", "restart_process", "rolling_restart")
     if slot.live_runs:
         return explain.left_running(slot, is_drain=False) if is_restart else ""

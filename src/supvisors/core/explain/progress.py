@@ -12,6 +12,7 @@ from enum import Enum, auto
 from typing import Final
 
 from supvisors.core.orchestration import explain
+from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
     FAILURES,
@@ -45,6 +46,7 @@ class _Mark(Enum):
     MISSING_REPLICA = auto()
     FAILED = auto()
     FATAL = auto()
+    SPARE = auto()
 
 
 #: The outcomes of a program's slots, by mark and then by replica. No entry is empty.
@@ -144,7 +146,10 @@ class ProgressTracker:
         elif is_current and _Mark.ORDERED_START in marked and not is_running:
             # A replica that starts on a late host does not start its application again.
             ordered = ApplicationState.STARTING
-        progress = Progress(ordered, _Mark.COMPLETED in marked, _any_in_service(cluster, missing))
+        lacks_replica = _any_in_service(cluster, missing)
+        progress = Progress(
+            ordered, _Mark.COMPLETED in marked, lacks_replica, _Mark.SPARE in marked
+        )
         return NO_PROGRESS if progress == NO_PROGRESS else progress
 
     def _override(self, cluster: Cluster, name: str, marked: _Marked, is_current: bool) -> None:
@@ -188,7 +193,10 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         yield _Mark.RUNNING
     elif slot.replica and status.reason in _UNPROVEN and slot.run and slot.run.has_started:
         yield _Mark.NOT_READY
-    if is_missing_replica(outcome):
+    is_scaling = status.cause.kind is CauseKind.SCALE and status.state in IN_PROGRESS
+    if is_scaling or slot.desired.is_surplus:
+        yield _Mark.SPARE
+    elif is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
     if status.state in FAILURES:
         yield _Mark.FAILED
@@ -208,6 +216,6 @@ def is_missing_replica(outcome: Outcome) -> bool:
     status = outcome.status
     if not slot.replica or slot.rule.start_sequence <= 0 or slot.rule.wait_exit or slot.live_runs:
         return False
-    if not slot.candidates:
-        return False  # its host no longer has the program
+    if not slot.candidates or slot.desired.is_surplus:
+        return False  # its host no longer has the program, or should not run it
     return status.state not in (State.READY, State.ABSENT, *IN_PROGRESS)

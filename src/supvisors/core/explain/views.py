@@ -216,7 +216,7 @@ class Views:
 
     def irregular(self) -> set[Process]:
         """Return the processes that are changing, have failed, or may be stopped or disabled."""
-        held = {each.name for each in self._desired if each.is_stopped or each.is_disabled}
+        held = {each.name for each in self._desired if each.is_unwanted or each.is_disabled}
         names = held.union(namespec for _, namespec, _ in self._irregular)
         found = set(filter(None, map(self._processes.find, names)))
         return found.union(*map(self._processes.members, held))
@@ -304,7 +304,17 @@ class Views:
             process.history,
             statuses,
             self._desired.arguments(namespec, self._addresses.local.name),
+            self._scale(process),
         )
+
+    def _scale(self, process: Process) -> tuple[str, int, int] | None:
+        program, _ = self._slots.program_of(process)
+        scale = self._desired.counts.get(program)
+        is_numbered = any(info.index is not None for info in process.infos.values())
+        if not (process.managed and program and (scale or is_numbered)):
+            return None
+        maximum = len(self._slots.processes_of(program))
+        return program, min(scale.count, maximum) if scale else maximum, maximum
 
     def why_application(self, name: str) -> dict[str, SlotStatus | None]:
         """Return the status of each process of an application, by namespec.
@@ -391,6 +401,8 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
     """Return the command that applies to a program or replica, or None if only its rules do."""
     if desired.is_disabled:
         return _intent(desired.disable, name, "disabled")
+    if desired.is_surplus:
+        return _intent(desired.scale, name, "surplus")
     if desired.is_stopped:
         return _intent(desired.stop, name, "stopped")
     if outcome is not None and _is_stopped_locally(outcome) and (run := outcome.slot.run):

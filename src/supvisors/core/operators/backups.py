@@ -145,7 +145,7 @@ class Backups:
     def _is_unrepeatable(self, outcome: Outcome) -> bool:
         """Return whether restoring a program's start could rerun a job or lose its arguments."""
         slot = outcome.slot
-        is_requested = slot.desired.start > RULES and not slot.desired.is_stopped
+        is_requested = slot.desired.start > RULES and not slot.desired.is_unwanted
         is_open_job = slot.rule.wait_exit and outcome.own_status.reason is not Reason.COMPLETED
         has_arguments = slot.run is not None and self._desired.arguments(
             slot.namespec, slot.run.address
@@ -166,6 +166,8 @@ class Backups:
             start=record.start if is_started else NO_CAUSE,
             stop=record.stop if is_stopped else NO_CAUSE,
             disable=record.disable if record.is_disabled else NO_CAUSE,
+            scale=record.scale,
+            surplus=record.surplus,
         )
 
     # --- restoring -------------------------------------------------------------------------
@@ -371,6 +373,10 @@ class Backups:
         if saved.disable.timestamp > max(current.enable.timestamp, current.disable.timestamp):
             plan.add(replace(blank, disable=saved.disable))
             plan.changes.append(f"disable {name}")
+        if saved.scale > self._desired.counts.get(saved.scale.subject, NO_CAUSE):
+            plan.add(replace(blank, scale=saved.scale, surplus=saved.surplus))
+            change = f"scale {saved.scale.subject} to {saved.scale.count}"
+            plan.changes += [] if change in plan.changes else [change]
         is_later = saved.start.timestamp > current.start.timestamp
         if is_later and rules.is_managed(application_of(saved.name)) and not current.is_stopped:
             plan.add(replace(blank, start=saved.start))
@@ -426,7 +432,9 @@ class Backups:
             return
         is_active = any(run.phase in ACTIVE_PHASES for run in runs)  # perhaps on a lost host
         assignment = self._slots.assignment(slot_key(namespec, replica))
-        if before.is_stopped or (not is_active and _was_stopped(assignment, runs)):
+        if before.is_stopped or (
+            not (is_active or after.is_surplus) and _was_stopped(assignment, runs)
+        ):
             stop = before.stop if before.is_stopped else Cause(0, CauseKind.STOP, subject=namespec)
             plan.add(replace(blank, stop=replace(stop, timestamp=after.start.timestamp + 1)))
             plan.skipped.append(f"the start of {name}: it was stopped since")

@@ -184,7 +184,8 @@ class WaitingRequests:
                 ):
                     yield outcome
         else:
-            for name in request.names:
+            is_scale = request.action == "scale"
+            for name in self._slots.processes_of(request.names[0]) if is_scale else request.names:
                 yield from self._of_program(wait, name)
 
     def _of_all_applications(self, *, is_stop: bool) -> Iterator[Outcome]:
@@ -225,11 +226,14 @@ class WaitingRequests:
             return self._desired.get("", wait.request.names[0]).timestamp >= wait.timestamp
         if wait.request.action == "stop_process":
             return True  # this agent has written it too
+        if wait.request.action == "scale":
+            return all(each.slot.desired.scale.timestamp >= wait.timestamp for each in outcomes)
         if wait.request.action in _OF_ALL_APPLICATIONS:
             # The records arrive one by one from the master, but together in the table.
             later = (each for each in self._desired if each.timestamp >= wait.timestamp)
             return any(map(self._desired.is_stored, later))
-        commands = (_last_written(wait.request, outcome.slot.desired) for outcome in outcomes)
+        counted = [each for each in outcomes if not each.slot.desired.is_surplus] or outcomes
+        commands = (_last_written(wait.request, outcome.slot.desired) for outcome in counted)
         return any(command.timestamp >= wait.timestamp for command in commands)
 
     def _has_settled(self, wait: _Wait, outcome: Outcome) -> bool:
@@ -293,7 +297,7 @@ class WaitingRequests:
         status = outcome.status
         name = slot.namespec
         hosts = ", ".join(run.address for run in slot.live_runs)
-        if request.action in _STOPS:
+        if request.action in _STOPS or _is_left_out(request, outcome):
             return self._stop_problem(outcome, hosts)
         left = explain.left_running(slot, is_drain=request.action == "drain")
         if left and request.action in (*_RESTARTS, "drain"):
@@ -364,6 +368,16 @@ def _last_written(request: Request, desired: DesiredState) -> Cause:
     return desired.stop if request.action in _STOPS else desired.start
 
 
+def _is_left_out(request: Request, outcome: Outcome) -> bool:
+    """Return whether a request succeeds although, or because, a process does not run."""
+    desired = outcome.slot.desired
+    if request.action != "scale":
+        return desired.is_surplus and request.names != (outcome.slot.namespec,)
+    if desired.is_surplus:
+        return desired.scale.count == request.count  # otherwise a later command has lowered it
+    return outcome.status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)
+
+
 def _runs_on(outcome: Outcome, host: str) -> bool:
     return any(run.address == host for run in outcome.slot.live_runs)
 
@@ -386,7 +400,7 @@ def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
 
 def _is_ending(outcome: Outcome) -> bool:
     slot = outcome.slot
-    return slot.desired.is_stopped or not any(run.is_active for run in slot.live_runs)
+    return slot.desired.is_unwanted or not any(run.is_active for run in slot.live_runs)
 
 
 def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:

@@ -96,6 +96,10 @@ _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to star
 TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     (State.STOPPED, Reason.NONE): ("it was stopped ({cause})", _START),
     (State.STOPPED, Reason.NOT_REQUESTED): ("it was not started, because {not_automatic}", _START),
+    (State.STOPPED, Reason.SURPLUS): (
+        "it is above the count of its program ({cause})",
+        "raise the count with 'supvisors scale {subject} N'",
+    ),
     (State.STOPPED, Reason.HALTED): (
         "the failure of {subject} stopped the application ({cause})",
         "fix {subject}, then run 'supvisors start {application}'",
@@ -259,7 +263,7 @@ def describe(cause: Cause, name: str = "") -> str:
     text = f"{operator}: {action} {cause.subject or cause.address}".rstrip()
     if cause.address and cause.subject not in ("", cause.address):
         text += f" {'to' if cause.kind is CauseKind.MOVE else 'on'} {cause.address}"
-    return text
+    return f"{text} {cause.count}" if cause.kind is CauseKind.SCALE else text
 
 
 def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:

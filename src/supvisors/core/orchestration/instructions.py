@@ -219,6 +219,7 @@ class HostInstructions:
             namespec,
             stopped_at=desired.stop.timestamp if is_managed and desired.is_stopped else 0,
             is_disabled=desired.is_disabled,
+            surplus_of=desired.scale.subject if desired.is_surplus else "",
             arguments=self._desired.arguments(namespec, self._local.name),
             is_managed=is_managed,
         )

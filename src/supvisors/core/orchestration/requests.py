@@ -95,6 +95,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
         strategy=request.strategy,
         at_a_time=max(1, request.at_a_time) if kind is CauseKind.ROLLING_RESTART else 0,
         console=request.console,
+        count=request.count,
     )
 
 
@@ -121,6 +122,7 @@ class Requests:
             "rolling_restart": self._restart,
             "move": self._move,
             "keep": self._keep,
+            "scale": self._scale,
             "enable": lambda r, cause: (DesiredState(name, enable=cause) for name in r.names),
             "disable": lambda r, cause: (DesiredState(name, disable=cause) for name in r.names),
             "drain": lambda r, cause: (DesiredState("", name, stop=cause) for name in r.names),
@@ -175,7 +177,8 @@ class Requests:
         (name,) = request.names
         for outcome in self._sequenced(name):
             slot = outcome.slot
-            if slot.rule.required and slot.desired.is_disabled and not slot.live_runs:
+            is_needed = slot.rule.required and not slot.desired.is_surplus
+            if is_needed and slot.desired.is_disabled and not slot.live_runs:
                 text = f"{rejections.disabled(slot.namespec)}; nothing of {name} was stopped"
                 raise RequestRejectedError("FAILED", text)
         for process in self._processes.members(name):
@@ -246,12 +249,27 @@ class Requests:
         if not missing:
             text = f"{', '.join(request.names)} is already running"
             raise RequestRejectedError("ALREADY_STARTED", text)
+        yield from self._start_surplus(request, cause)
         for process in missing:
             slots = self._targets(process, request.address, cause)
             self._check_starts_at_caller(request, slots, cause)
             yield from _repeat_init_jobs(slots, cause)
             yield self._arguments(process, request, cause)
             yield from self._in_scope(process, slots, cause, start=cause)
+
+    def _start_surplus(self, request: Request, cause: Cause) -> _Records:
+        """Record a group's start for its surplus processes, so that a higher count starts them."""
+        for name in request.names:
+            if self._desired.of_slot(name).is_surplus:
+                replica = self._processes.replica_at(name, request.address)
+                yield DesiredState(name, replica, start=cause)
+
+    def _scale(self, request: Request, cause: Cause) -> _Records:
+        maximum = len(self._slots.processes_of(cause.subject))
+        if request.count > maximum:
+            text = rejections.bad_count(cause.subject, request.count, maximum)
+            raise RequestRejectedError("BAD_ARGUMENTS", text)
+        return self._slots.scaled(cause)
 
     def _start_any(self, request: Request, timestamp: int) -> list[DesiredState]:
         """Return the records that start the first matching process that is down and can start."""
@@ -300,6 +318,7 @@ class Requests:
         if request.address and any(process.in_conflict for process in processes):
             self._check_duplicates(request)
             return
+        yield from () if cause.at_a_time else self._start_surplus(request, cause)
         for process in processes:
             if cause.at_a_time:
                 self._check_not_restarting(process)
@@ -441,12 +460,15 @@ class Requests:
 
     def _keep_stopped_replicas(self, process: Process, cause: Cause) -> _Records:
         """Yield stop records so that restarting a program does not start its stopped replicas."""
-        if process.rule.single or not process.awake:
+        desired = self._desired.of_slot(process.namespec)
+        is_spare = desired.is_surplus and not desired.is_stopped
+        if process.rule.single or not (process.awake or is_spare):
             return
         for replica, outcome in self._reconciler.of_program(process.namespec).items():
             status = outcome.own_status
             if status.state is State.STOPPED_BY_OPERATOR or outcome.slot.desired.is_stopped:
-                stop = replace(status.cause, timestamp=cause.timestamp + 1)
+                stop = outcome.slot.desired.stop if desired.is_surplus else status.cause
+                stop = replace(stop, timestamp=cause.timestamp + 1)
                 yield DesiredState(process.namespec, replica, stop=stop)
 
     def _reachable_replicas(self) -> list[str]:
@@ -474,7 +496,12 @@ class Requests:
         enabled = [p for p in processes if not self._desired.get(p.namespec).is_disabled]
         if not enabled:
             raise RequestRejectedError("FAILED", rejections.disabled(request.names[0]))
-        return enabled
+        if counted := [p for p in enabled if not self._desired.of_slot(p.namespec).is_surplus]:
+            return counted
+        name = enabled[0].namespec
+        raise RequestRejectedError(
+            "FAILED", rejections.surplus(name, self._desired.get(name).scale)
+        )
 
     def _runs(self, process: Process, host: str) -> bool:
         """Return whether a process is already running or starting, so that a start is pointless."""
@@ -692,7 +719,7 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
     """Return whether the request with this timestamp gives a program or replica a new run."""
     desired = slot.desired
     run = slot.run
-    if desired.is_stopped or desired.is_disabled:
+    if desired.is_unwanted or desired.is_disabled:
         return False
     is_restarted = desired.restart.timestamp == timestamp
     if run is not None and run.is_active:
@@ -705,7 +732,7 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
 
 def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
     """Return whether a request for some programs or an application needs a host for a program."""
-    if slot.replica or slot.desired.is_disabled:
+    if slot.replica or slot.desired.is_disabled or slot.desired.is_surplus:
         return False
     if cause.kind is CauseKind.RESTART_APPLICATION:
         return bool(slot.live_runs)
@@ -729,6 +756,7 @@ def _needs_no_start(outcome: Outcome) -> bool:
     if status.reason is Reason.COMPLETED:
         return outcome.slot.rule.wait_exit
     is_optional = status.state is State.DISABLED and not outcome.slot.rule.required
+    is_optional |= outcome.slot.desired.is_surplus
     return is_optional or status.state in (State.READY, State.OUTDATED, State.ABSENT)
 
 

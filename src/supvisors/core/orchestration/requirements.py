@@ -190,6 +190,9 @@ class RequirementTracker:
         name = min(self.index.deciding(entry), default="")
         process = self._processes.find(name)
         if process is None or process.status is None:
+            found = self._processes.find_all([entry]) or self._processes.members(entry)
+            if any(self._slots.slot(slot_key(each.namespec)).desired.is_surplus for each in found):
+                return "is scaled down"
             return "is not configured on any known host"
         state = process.status.state.name
         if not process.alive and self._slots.slot(slot_key(name)).desired.is_disabled:

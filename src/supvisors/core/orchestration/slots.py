@@ -7,6 +7,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.protocol.records import (
+    NO_CAUSE,
     ApplicationRecord,
     Assignment,
     Cause,
@@ -195,6 +196,29 @@ class Slots:
         hosts = map(self._addresses.get, names)
         infos = (process.infos[host] for host in hosts if host in process.infos)
         return max((info.timing.stopwaitsecs for info in infos), default=default_s)
+
+    def program_of(self, process: Process) -> tuple[str, int]:
+        """Return a process's `GROUP:PROGRAM` or '', and its index. Trusted hosts decide first."""
+        for host in sorted(
+            process.infos, key=lambda a: (not self._directors.is_trusted(a.name), a)
+        ):
+            info = process.infos[host]
+            if info.program and self.accepts_reports(process.namespec, host.name):
+                return f"{process.group}:{info.program}", info.index or 0
+        return "", 0
+
+    def processes_of(self, program: str) -> list[str]:
+        """Return the namespecs that any host has for a `GROUP:PROGRAM`, by `process_num`."""
+        members = self._processes.members(application_of(program))
+        numbered = sorted((*self.program_of(each), each.namespec) for each in members)
+        return [namespec for name, _, namespec in numbered if name == program]
+
+    def scaled(self, scale: Cause) -> Iterator[DesiredState]:
+        """Yield the records that apply a `scale` to the processes that it has not reached yet."""
+        for index, name in enumerate(self.processes_of(scale.subject)):
+            if self._desired.get(name).scale < scale:
+                surplus = scale if index >= scale.count else NO_CAUSE
+                yield DesiredState(name, scale=scale, surplus=surplus)
 
     def forget_candidates(self, namespec: str) -> None:
         """Drop the cached hosts that can run a program, after its rule or its hosts changed."""

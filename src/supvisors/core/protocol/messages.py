@@ -474,6 +474,7 @@ ActionWithOneName = Literal[
     "start_application",
     "stop_application",
     "restart_application",
+    "scale",
     "drain",
     "undrain",
     "promote",
@@ -502,7 +503,7 @@ class Backup:
     Attributes:
         cluster_id: see `ClusterRecord.created_ns`.
         taken_ns: when it was made, in POSIX ns.
-        desired: only the starts, stops, disables and drains that currently apply.
+        desired: only the starts, stops, disables, counts and drains that currently apply.
         completed: the runs that have completed and are not to be repeated.
     """
 
@@ -538,6 +539,7 @@ class Request:
         is_for_all: the `stop_process` stands for a `stop --all` that cannot follow the sequences.
         keeps_arguments: the start has extra arguments that stay on the operator's host, so the
             master must start the programs there. `argument` is not sent to other hosts.
+        count: for `scale`, whose name is `GROUP:PROGRAM`.
     """
 
     action: RequestAction
@@ -555,6 +557,7 @@ class Request:
     pattern: Text = ""
     is_for_all: bool = False
     keeps_arguments: bool = False
+    count: Count = 0
 
     @property
     def is_large(self) -> bool:

@@ -42,6 +42,7 @@ class CauseKind(StrEnum):
     MOVE = "move"
     ENABLE = "enable"
     DISABLE = "disable"
+    SCALE = "scale"
     DRAIN = "drain"
     UNDRAIN = "undrain"
     #: A drain from a backup. It prevents new starts on the host, but moves no running program.
@@ -92,6 +93,7 @@ class Cause:
         at_a_time: for a rolling restart, how many slots may be down at once, otherwise 0.
         arguments: the extra arguments; used only in `DesiredState.arguments`.
         console: the member at which the operator gave the command, if a director relayed it.
+        count: for `scale`, how many processes of the program `subject` may run.
     """
 
     timestamp: int = 0
@@ -104,6 +106,7 @@ class Cause:
     at_a_time: int = 0
     arguments: str = ""
     console: str = ""
+    count: Count = 0
 
     @property
     def issued_at(self) -> str:
@@ -160,6 +163,8 @@ class DesiredState:
         restart: supersedes the runs of lower generations.
         move: `move.address` is the host on which a single-instance program should run.
         arguments: `arguments.arguments` is added to the command line until the next stop.
+        scale, surplus: the latest `scale` of the process's program, and the latest one that left
+            this process above the count.
     """
 
     name: str
@@ -171,6 +176,8 @@ class DesiredState:
     disable: Cause = NO_CAUSE
     move: Cause = NO_CAUSE
     arguments: Cause = NO_CAUSE
+    scale: Cause = NO_CAUSE
+    surplus: Cause = NO_CAUSE
 
     @property
     def key(self) -> Key:
@@ -187,6 +194,8 @@ class DesiredState:
             self.disable,
             self.move,
             self.arguments,
+            self.scale,
+            self.surplus,
         )
 
     @property
@@ -207,6 +216,15 @@ class DesiredState:
     @property
     def is_disabled(self) -> bool:
         return self.disable.timestamp > self.enable.timestamp
+
+    @property
+    def is_surplus(self) -> bool:
+        """Whether the process is above the count. Its starts and stops apply once it is not."""
+        return self.surplus.timestamp >= self.scale.timestamp > 0
+
+    @property
+    def is_unwanted(self) -> bool:
+        return self.is_stopped or self.is_surplus
 
     def merge(self, *others: DesiredState) -> DesiredState:
         """Combine this record with others, keeping the latest command of each kind."""

@@ -102,7 +102,7 @@ def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Ou
     failed start. A new round or a new command ends that, and so does a home that no longer fits.
     """
     record = application.record
-    wanted = [each.slot.desired for each in outcomes if not each.slot.desired.is_stopped]
+    wanted = [each.slot.desired for each in outcomes if not each.slot.desired.is_unwanted]
     latest = max((max(each.start.timestamp, each.move.timestamp) for each in wanted), default=0)
     current = [
         run
@@ -192,7 +192,7 @@ def _choose_for_starts(
 
 def _is_sequenced(slot: Slot) -> bool:
     is_removed = slot.run is not None and not slot.candidates  # its record outlasts it
-    return slot.rule.start_sequence > 0 and not is_removed
+    return slot.rule.start_sequence > 0 and not is_removed and not slot.desired.is_surplus
 
 
 def _best_place(

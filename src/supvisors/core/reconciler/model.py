@@ -291,6 +291,8 @@ class Reason(StrEnum):
     NONE = ""
     NOT_REQUESTED = "not_requested"
     COMPLETED = "completed"
+    #: `subject` is the program whose count excludes this process.
+    SURPLUS = "surplus"
     #: `subject` is the program whose failure has stopped the application.
     HALTED = "halted"
     #: `subject` is the slot's host in the following ones.

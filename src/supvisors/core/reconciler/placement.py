@@ -155,7 +155,7 @@ def _follows_request(application: Application) -> bool:
     slots = application.slots if application.rule.is_colocated else ()
     return not any(slot.live_runs for slot in slots) and any(
         slot.desired.start.kind in START_REQUESTS
-        and not slot.desired.is_stopped
+        and not slot.desired.is_unwanted
         and (slot.run is None or slot.run.generation < slot.desired.start.timestamp)
         for slot in slots
     )

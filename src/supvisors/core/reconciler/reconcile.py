@@ -307,7 +307,7 @@ def _last_to_stop(outcomes: list[Outcome]) -> Outcome | None:
 def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
     """Return the status of a program that must wait before it starts, or None if it can start."""
     status = outcome.status
-    is_first = status.cause.kind in APPLICATION_STARTS
+    is_first = status.cause.kind in APPLICATION_STARTS or status.cause.kind is CauseKind.SCALE
     if status.state is not State.STARTABLE and not (
         status.state is State.UNSCHEDULABLE and is_first
     ):

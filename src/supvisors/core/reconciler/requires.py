@@ -77,10 +77,12 @@ def process_standing(host: HostState, health: HealthState, *, is_running: bool) 
 
 def slot_standing(
     cluster: Cluster, outcome: Outcome, processes: Mapping[str, Standing]
-) -> Standing:
+) -> Standing | None:
     """Return the standing of a slot, given the `process_standing` on each host that runs it."""
     slot = outcome.slot
     status = outcome.status
+    if slot.desired.is_surplus:
+        return None  # its application is met without it
     if status.state is State.STOPPING:
         is_final = slot.desired.is_stopped or status.cause.kind in _FINAL_STOPS
         return Standing.DOWN if is_final else Standing.QUEUED

@@ -251,7 +251,7 @@ def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecor
     return any(
         run.phase is not Phase.COMPLETED
         and not run.is_alive
-        and not outcome.slot.desired.is_stopped
+        and not outcome.slot.desired.is_unwanted
         and (_is_stopped_with_cluster(run) or outcome.own_status.state not in _MEANT_TO_BE_DOWN)
         for outcome, run in runs
     )

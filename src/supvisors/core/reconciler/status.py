@@ -150,6 +150,9 @@ def while_stopping(cluster: Cluster, slot: Slot, stopped: Status) -> Status:
 
 
 def _stopped_status(cluster: Cluster, slot: Slot) -> Status | None:
+    if slot.desired.is_surplus:
+        scale = slot.desired.scale
+        return Status(State.STOPPED, Reason.SURPLUS, scale.subject, scale)
     if slot.desired.is_stopped:
         return Status(State.STOPPED, cause=slot.desired.stop)
     if cluster.ending is not None:
@@ -587,6 +590,8 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
     desired = slot.desired
     record = application.record
     run = slot.run
+    if _is_scaled_up(slot):
+        return desired.scale
     if run is None or run.generation < desired.generation:
         return _requested_cause(slot)
     if run.round < record.retry_round:
@@ -608,6 +613,17 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
     if not slot.is_ready(run):
         return run.cause  # its start failed or was interrupted, and is tried again
     return _end_cause(cluster, slot, run)
+
+
+def _is_scaled_up(slot: Slot) -> bool:
+    """Return whether a process that is down was surplus, and no start has followed the `scale`."""
+    desired = slot.desired
+    run = slot.run
+    if not desired.surplus.timestamp or desired.scale.timestamp < desired.generation:
+        return False
+    if run is None or run.generation < desired.generation:
+        return True
+    return run.stop_requested is not None and run.stop_requested.kind is CauseKind.SCALE
 
 
 def _end_cause(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:

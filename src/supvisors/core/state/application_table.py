@@ -54,11 +54,13 @@ class Progress(NamedTuple):
             this program, otherwise None.
         has_completed: it has exited as expected, even if its supervisord has since forgotten that.
         lacks_replica: it runs, but not on every host on which it should.
+        is_spare: it is above the count of its program, or a higher count is starting it.
     """
 
     ordered: ApplicationState | None = None
     has_completed: bool = False
     lacks_replica: bool = False
+    is_spare: bool = False
 
 
 NO_PROGRESS: Final = Progress()
@@ -93,7 +95,7 @@ def share_of(
     is_excused = progress.ordered is not None or (
         progress.has_completed and status.state is ProcessState.STOPPED
     )
-    fails = (
+    fails = not progress.is_spare and (
         has_failed_check or progress.lacks_replica or (not is_excused and is_missing(status, rule))
     )
     state = _COUNTED_AS[status.state]

@@ -362,4 +362,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         change.again,
         before.timing if before is not None else DEFAULT_TIMING,
         before.index if before is not None else None,
+        before.program if before is not None else "",
     )

@@ -399,8 +399,9 @@ class ProcessTable:
 def _normalised(info: ProcessInfo) -> ProcessInfo:
     """Return a process's state without a stale PID, sharing common values to save memory."""
     group, cause, timing = _shared(info.group, info.cause, info.timing)
+    program = info.name if info.program == info.name else info.program
     pid = info.pid if info.state in SPAWNED_STATES else 0
-    return replace(info, group=group, pid=pid, cause=cause, timing=timing)
+    return replace(info, group=group, pid=pid, cause=cause, timing=timing, program=program)
 
 
 @lru_cache(maxsize=256)

@@ -46,6 +46,7 @@ _REJECTIONS: Final = {
     ),
     Rejection.ALIVE: "{0} is still ending or restarting. Hint: try again when it has stopped",
     Rejection.DISABLED: "{0} is disabled: run 'supvisors enable {0}' first",
+    Rejection.SURPLUS: "{0} is above the count of {1}. Hint: raise it with 'supvisors scale {1} N'",
     Rejection.STOPPED: (
         "{0} is stopped in the whole cluster, and this command may not override that. Hint: run "
         "'supvisors start {0}' on a director"
@@ -300,7 +301,8 @@ class RunControl:
             return RPCError(Faults.SHUTDOWN_STATE)
         if rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES:
             return RPCError(Faults.ALREADY_STARTED, hooks.namespec)
-        text = _REJECTIONS[rejection].format(hooks.namespec)
+        program = self.tracker.instruction(hooks.namespec).surplus_of
+        text = _REJECTIONS[rejection].format(hooks.namespec, program)
         self._guard.log("warn", f"rejected a start command: {text}")
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
 
@@ -313,7 +315,9 @@ class RunControl:
         if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
             return False
         instruction = self.tracker.instruction(hooks.namespec)
-        if instruction.assigned_to:
+        if instruction.surplus_of:
+            reason = f"which is above the count of {instruction.surplus_of}"
+        elif instruction.assigned_to:
             reason = f"which is assigned to {instruction.assigned_to}"
         elif instruction.is_excluded and self.tracker.run(hooks.namespec) is None:
             reason = "whose rule does not allow this host"

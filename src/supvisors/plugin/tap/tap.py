@@ -14,7 +14,7 @@ from supervisor import events
 from supervisor.states import ProcessStates
 
 from supvisors.plugin.agent_program import is_agent
-from supvisors.plugin.config_hook import index_of
+from supvisors.plugin.config_hook import index_of, section_of
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
@@ -267,6 +267,7 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "again": reported.again,
         "timing": [int(config.startsecs), int(config.startretries), int(config.stopwaitsecs)],
         "index": index_of(config),
+        "program": section_of(config).partition(":")[2].strip(),
     }
 
 
