@@ -89,7 +89,7 @@ def _works(cluster: Cluster, slot: Slot, run: Run, at_s: float) -> bool:
 
 def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a service is wanted, and nothing that takes precedence applies to it."""
-    if not slot.stopped.certainly_cleared(at_s) or slot.disabled.possibly_set(at_s):
+    if not slot.stopped.certainly_cleared(at_s) or slot.may_be_held(at_s):
         return False
     alive = slot.alive(at_s)
     if len(alive) > 1:

@@ -196,6 +196,10 @@ class Causes:
                     yield replace(named, restarts=command.action in RESTART_ACTIONS)
                 case Action.ROLLING_RESTART:
                     yield replace(named, restarts=True, after=_HAS_RUN)
+                case Action.SCALE if _may_release(slot, command):
+                    # It changes the order of a start that is due, but requests none by itself.
+                    is_wanted = any(w.issued_s <= named.known_s for w in slot.stopped.clears)
+                    yield replace(named, after=_UNFINISHED | {None} if is_wanted else _UNFINISHED)
                 case Action.ENABLE:
                     yield replace(named, after=_UNFINISHED)
                 case Action.START_APPLICATION | Action.RESTART_APPLICATION:
@@ -421,6 +425,8 @@ class Causes:
             )
             kind = Kind.APPLICATION_COMMAND if is_ordered else Kind.PROGRAM_COMMAND
             yield Cause(kind, write.issued_s, source=source)
+        for write in slot.surplus.possibly_set(at_s):
+            yield Cause(Kind.PROGRAM_COMMAND, write.issued_s, source=write.source)
         for cause in self._all[slot]:
             is_due = cause.restarts and cause.at_s <= at_s and run.start_s <= cause.known_s
             if is_due and cause not in self._used:
@@ -507,6 +513,13 @@ class Causes:
         return self._cluster.reported_s(run, slot.ready_s(run)) <= at_s and (
             run.is_alive(at_s) or run.ending is Ending.STOPPED_BY_AGENT
         )
+
+
+def _may_release(slot: Slot, scale: Command) -> bool:
+    """Return whether a `scale` includes a slot that has been above the count."""
+    known_s = slot.surplus.timeline.calm_after(scale.issued_s)
+    was_surplus = any(write.issued_s <= known_s for write in slot.surplus.sets)
+    return was_surplus and slot.program in scale.targets[: scale.count]
 
 
 def stops_application(slot: Slot) -> bool:

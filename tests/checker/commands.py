@@ -138,7 +138,7 @@ def _is_uncontested(cluster: Cluster, slot: Slot, command: Command, until_s: flo
         and write.applied_s + cluster.deadlines.message_s >= command.issued_s
         for write in slot.stopped.sets + slot.stopped.clears
     )
-    return not is_contested and not slot.disabled.possibly_set(command.issued_s, until_s)
+    return not is_contested and not slot.may_be_held(command.issued_s, until_s)
 
 
 def _check_restart(cluster: Cluster, causes: Causes, command: Command, report: Report) -> None:
@@ -227,7 +227,7 @@ def _check_drains(cluster: Cluster, causes: Causes, report: Report) -> None:
             if (
                 drain is not None
                 and not (cluster.is_manual(slot, run) and run.start_s > drain.issued_s)
-                and not slot.disabled.possibly_set(cluster.now_s)
+                and not slot.may_be_held(cluster.now_s)
                 and cluster.can_leave(slot, cluster.now_s)
                 and has_requirements_met(cluster, causes, slot, cluster.now_s)
             ):

@@ -58,7 +58,7 @@ def _must_conciliate(cluster: Cluster, slot: Slot, copies: list[Run]) -> bool:
 def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
     now_s = cluster.now_s
     request = slot.stopped.certainly_cleared(now_s)
-    if request is None or slot.disabled.possibly_set(now_s):
+    if request is None or slot.may_be_held(now_s):
         return
     if is_held_up(cluster, causes, slot, now_s):
         return
@@ -206,12 +206,15 @@ def is_held_up(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> boo
 
 
 def _can_start(cluster: Cluster, slot: Slot, at_s: float) -> bool:
-    is_forbidden = slot.stopped.possibly_set(at_s) or slot.disabled.possibly_set(at_s)
+    is_forbidden = slot.stopped.possibly_set(at_s) or slot.may_be_held(at_s)
     return not is_forbidden and bool(cluster.fitting_hosts(slot, at_s))
 
 
 def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a required slot certainly blocks nothing at a time."""
+    is_surplus = (write := slot.surplus.certainly_set(at_s)) and write.exemption is None
+    if is_surplus and not stops_application(slot):  # scaling does not end a halt
+        return True
     if alive := slot.alive(at_s):
         return all(slot.rule.readiness is None or run.passed_s <= at_s for run in alive)
     last = slot.last_ended(at_s)
@@ -271,7 +274,7 @@ def _is_left_alone(cluster: Cluster, slot: Slot, since_s: float) -> bool:
     return (
         all(write.applied_s < since_s + cluster.deadlines.message_s for write in writes)
         and not slot.stopped.possibly_set(since_s, NEVER)
-        and not slot.disabled.possibly_set(since_s, NEVER)
+        and not slot.may_be_held(since_s, NEVER)
     )
 
 

@@ -53,6 +53,10 @@ def _is_met(cluster: Cluster, causes: Causes, program: str, at_s: float) -> bool
 def _check_requires(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
     at_s = run.start_s
     for name in cluster.required_programs(slot):
+        is_named = not {name, name.removeprefix(slot.application)}.isdisjoint(slot.rule.requires)
+        others = (each for each in cluster.slots if each.program == name)
+        if not is_named and any(each.surplus.possibly_set(at_s) for each in others):
+            continue  # an application is met without its surplus processes
         rule = cluster.configuration.programs.get(name, ProcessRule())
         runs = [each for each in cluster.history.runs if each.program == name]
         if not any(_may_seem_met(cluster, rule, each, runs, at_s) for each in runs):

@@ -109,6 +109,7 @@ class Action(Enum):
     ROLLING_RESTART = auto()
     ENABLE = auto()
     DISABLE = auto()
+    SCALE = auto()
     START_APPLICATION = auto()
     STOP_APPLICATION = auto()
     RESTART_APPLICATION = auto()
@@ -140,6 +141,7 @@ class Command:
         is_for_all: it is `start --all` or `stop --all`, and `targets` has several applications.
         waits: a success means that the work is finished, not only that it was accepted.
         at_a_time: the limit of a rolling restart.
+        count: for SCALE, how many of `targets`, which are in index order, may run.
         strategy: the argument of CONCILIATE.
         starting: the starting strategy that a start or restart names, if any.
         had_master: the agent that accepted it showed a master. Without one, the stop of an
@@ -153,6 +155,7 @@ class Command:
     is_for_all: bool = False
     waits: bool = False
     at_a_time: int = 1
+    count: int = 0
     strategy: ConciliationStrategy | None = None
     starting: StartingStrategy | None = None
     had_master: bool = True

@@ -97,7 +97,7 @@ def _had_to_precede(cluster: Cluster, slot: Slot, first: Run, run: Run) -> bool:
         and min(slot.ready_s(first), slot.overdue_s(first), first.end_s) > at_s
         and all(run.host in cluster.fitting_hosts(slot, s, slot.failed_hosts) for s in moments_s)
         and not cluster.timeline.has_fault(run.host, at_s, at_s)  # the command may be an old one
-        and not slot.disabled.possibly_set(moments_s[0], at_s)
+        and not slot.may_be_held(moments_s[0], at_s)
         and all(cluster.was_met(n, moments_s[0], at_s) for n in cluster.required_programs(slot))
     )
 
@@ -135,6 +135,8 @@ def _earlier_applications(cluster: Cluster, slot: Slot, found: list[Cause]) -> l
 
 def _may_be_stopped(slot: Slot, found: list[Cause], since_s: float, at_s: float) -> bool:
     """Return whether a stop may hold that the causes of a start have not all overridden."""
+    if slot.surplus.possibly_set(since_s, at_s):
+        return True
     starts = {write.source for write in slot.stopped.clears if slot.rule.single}
     calm_after = slot.stopped.timeline.calm_after
     is_started = bool(found) and all(cause.source in starts - {None} for cause in found)
@@ -168,7 +170,7 @@ def _in_progress(
     hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
     is_interrupted = run.end_s < before_s and run.ending in HOST_ENDINGS
     can_run = any(not cluster.timeline.has_fault(host, run.end_s, at_s) for host in hosts)
-    if slot.rule.wait_exit and is_interrupted and can_run and not slot.disabled.possibly_set(at_s):
+    if slot.rule.wait_exit and is_interrupted and can_run and not slot.may_be_held(at_s):
         return "was interrupted and had to run again"
     return ""
 
@@ -200,7 +202,7 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
         )
         for cause in found
     )
-    is_restart = is_restart and not slot.disabled.possibly_set(since_s, at_s)
+    is_restart = is_restart and not slot.may_be_held(since_s, at_s)
     for run in slot.runs:
         if slot.ready_s(run) > at_s:
             continue
@@ -245,7 +247,7 @@ def _could_run(cluster: Cluster, slot: Slot, since_s: float, run: Run) -> bool:
     is_disturbed = cluster.timeline.is_disturbed
     return (
         slot.stopped.certainly_cleared(at_s) is not None
-        and not slot.disabled.possibly_set(since_s, at_s)
+        and not slot.may_be_held(since_s, at_s)
         and bool(cluster.fitting_hosts(slot, since_s))
         and any(host == run.host or not is_disturbed(host, since_s, at_s) for host in hosts)
     )
@@ -298,7 +300,7 @@ def _check_has_stopped(
         write.applied_s >= since_s and since_s != write.issued_s <= at_s
         for write in slot.stopped.clears
     )
-    if is_overridden or slot.disabled.possibly_set(since_s, at_s):
+    if is_overridden or slot.may_be_held(since_s, at_s):
         return
     for run in slot.alive(at_s):
         has_timed_out = run.stopping_s + cluster.deadlines.stop_timeout_s <= at_s
@@ -423,6 +425,6 @@ def _is_down(cluster: Cluster, slot: Slot, stopped: Run, at_s: float) -> bool:
         and not any(run.running_s < since_s <= at_s < run.stopping_s for run in slot.alive(at_s))
         and not any(run.start_s > since_s and slot.started_s(run) <= at_s for run in slot.runs)
         and not slot.stopped.possibly_set(since_s, at_s)
-        and not slot.disabled.possibly_set(since_s, at_s)
+        and not slot.may_be_held(since_s, at_s)
         and stopped.host in cluster.fitting_hosts(slot, at_s)
     )

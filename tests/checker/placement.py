@@ -111,7 +111,7 @@ def _check_shutdown(cluster: Cluster, slot: Slot, run: Run, report: Report) -> N
         or slot.duplicates(run)
         or not cluster.timeline.is_calm(at_s, at_s + cluster.deadlines.message_s)
         or slot.stopped.possibly_set(at_s)
-        or slot.disabled.possibly_set(at_s)
+        or slot.may_be_held(at_s)
         or any(since_s <= each.issued_s <= at_s + cluster.deadlines.message_s for each in commands)
     ):
         return

@@ -7,6 +7,7 @@ from itertools import pairwise
 from typing import Final
 
 from tests.checker.causes import Causes
+from tests.checker.desired import Switch
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.slots import Cluster, Slot, back_off_s
@@ -155,15 +156,20 @@ def _duplicate_exemption(cluster: Cluster, slot: Slot, first: Run, run: Run) -> 
 
 
 def check_stops_hold(cluster: Cluster, report: Report) -> None:
-    """Check that a stopped or disabled program does not start, and that a stop is completed."""
+    """Check that a stopped, disabled or surplus program does not start, and that stops finish."""
     for slot in cluster.slots:
         for run in slot.runs:
             _check_start_is_allowed(cluster, slot, run, report)
-            _check_stop_is_completed(cluster, slot, run, report)
+            _check_stop_is_completed(cluster, slot.stopped, run, report)
+            _check_stop_is_completed(cluster, slot.surplus, run, report)
 
 
 def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
-    for kind, switch in (("started", slot.stopped), ("disabled", slot.disabled)):
+    for kind, switch in (
+        ("started", slot.stopped),
+        ("disabled", slot.disabled),
+        ("surplus", slot.surplus),
+    ):
         write = switch.certainly_set(run.start_s)
         if write is None:
             continue
@@ -178,14 +184,14 @@ def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Repo
         report.add(violation, write.exemption or (None if is_received else Exemption.PARTITION))
 
 
-def _check_stop_is_completed(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
-    for stop in slot.stopped.sets:
+def _check_stop_is_completed(cluster: Cluster, switch: Switch, run: Run, report: Report) -> None:
+    for stop in switch.sets:
         since_s = max(stop.acknowledged_s, run.start_s)
         due_s = cluster.timeline.calm_after(since_s, run.host, lasting_s=cluster.deadlines.stop_s)
         at_s = min(due_s, cluster.now_s)
         if since_s == NEVER or not run.is_alive(at_s):
             continue
-        write = slot.stopped.certainly_set(at_s)
+        write = switch.certainly_set(at_s)
         if write is not None and write.source is stop.source:
             detail = f"{run} still runs after {write}"
             is_open = due_s > cluster.now_s

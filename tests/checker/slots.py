@@ -81,6 +81,7 @@ class Slot:
     runs: list[Run]
     stopped: Switch
     disabled: Switch
+    surplus: Switch
     commands: list[Command] = field(default_factory=list)
 
     @property
@@ -91,6 +92,10 @@ class Slot:
     def failed_hosts(self) -> set[str]:
         """The hosts that have failed to start it."""
         return {run.host for run in self.runs if run.ending is Ending.START_FAILED}
+
+    def may_be_held(self, start_s: float, end_s: float | None = None) -> bool:
+        """Return whether it may be disabled or above the count, at a time or within a period."""
+        return any(each.possibly_set(start_s, end_s) for each in (self.disabled, self.surplus))
 
     def alive(self, at_s: float) -> list[Run]:
         """Return the runs that are alive at a time."""
@@ -331,7 +336,7 @@ class Cluster:
         needed = [
             each for each in members if each in (slot, *alive) or each.rule.start_sequence > 0
         ]
-        is_held = any(each.disabled.possibly_set(at_s) for each in alive)
+        is_held = any(each.may_be_held(at_s) for each in alive)
         return [] if is_held else self._hosts_for(needed, at_s)
 
     def is_colocated(self, slot: Slot) -> bool:
@@ -437,6 +442,7 @@ class Cluster:
                     runs=[run for run in runs if rule.single or run.host in hosts],
                     stopped=Switch(self.timeline),
                     disabled=Switch(self.timeline),
+                    surplus=Switch(self.timeline),
                 )
 
     def _drain_switch(self, host: str) -> Switch:
@@ -485,6 +491,9 @@ class Cluster:
                 slot.stopped.clears.append(write.uncertain())
             case Action.DISABLE:
                 slot.disabled.sets.append(write)
+            case Action.SCALE:
+                is_surplus = slot.program in command.targets[command.count :]
+                (slot.surplus.sets if is_surplus else slot.surplus.clears).append(write)
             case Action.ENABLE:
                 slot.disabled.clears.append(write)
             case Action.END_CLUSTER if not slot.is_automatic:

@@ -191,6 +191,29 @@ def test_failed_stop_may_or_may_not_take_effect() -> None:
         assert history.violations() == set()
 
 
+def test_surplus_process_must_stop_and_stay_down_until_the_count_is_raised() -> None:
+    def scaled_down(end_s: float | None) -> Builder:
+        history = Builder({DB: rule()})
+        history.command(Action.SCALE, 50, DB)
+        if end_s is None:
+            history.run(DB, "alpha", 1)
+        else:
+            history.run(DB, "alpha", 1, end_s, Ending.STOPPED_BY_AGENT)
+        return history
+
+    assert scaled_down(None).violations() == {"stop-holds/still-running"}
+    history = scaled_down(52)
+    assert history.violations() == set()
+    history.run(DB, "alpha", 101)
+    assert "stop-holds/surplus" in history.violations()
+    history = scaled_down(52)
+    history.command(Action.SCALE, 100, DB)
+    history.history.commands[-1].count = 1
+    assert "convergence/not-restarted" in history.violations()
+    history.run(DB, "alpha", 101)
+    assert history.violations() == set()
+
+
 def test_disabled_program_keeps_running_but_is_not_started() -> None:
     history = Builder({DB: rule()})
     history.command(Action.DISABLE, 50, DB)

@@ -329,10 +329,11 @@ class ManagedCluster(Stage):
         k: int = 1,
         argument: str = "",
         address: str = "",
+        count: int = 0,
     ) -> int:
         """Send an operator's request to the master and return its ID."""
         self._request += 1
-        wanted = Request(action, names, strategy, argument, k, address=address)
+        wanted = Request(action, names, strategy, argument, k, address=address, count=count)
         self.handle_input(MasterRequest(self._request, wanted, wait))
         return self._request
 

@@ -176,6 +176,7 @@ class Tap:
             restarts,
             again,
             index=before.index if before is not None else None,
+            program=before.program if before is not None else "",
         )
         self.track(self.known[group, name])
         self.number += 1
@@ -232,7 +233,7 @@ class Tap:
         self.seq = 0
         self.number = 0
         self.known = {
-            key: ProcessInfo(*key, ProcessState.STOPPED, index=info.index)
+            key: ProcessInfo(*key, ProcessState.STOPPED, index=info.index, program=info.program)
             for key, info in self.known.items()
         }
         self.runs = RunTracker(boot, self.wall_ns, self.is_connected)

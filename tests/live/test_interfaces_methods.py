@@ -301,6 +301,7 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: Cluster) -> None:
     tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
     tried_here |= {"move_process", "keep_copy"}
     tried_here |= {"get_backup", "restore_backup"}  # tests/live/test_backup.py
+    tried_here.add("scale")  # tests/live/test_scale.py
     tried_here.add("recover_quorum")  # tests/live/test_recovery.py
     # tests/cli/top/test_same_outcome.py
     tried_here |= {"start_programs", "stop_programs", "restart_programs"}

@@ -158,6 +158,8 @@ def _of_plugins(agents: Mapping[str, Agent], director: Agent) -> list[str]:
                 wanted = {"stopped"} if desired.is_stopped else set()
             if intents.get(name) == "disabled":
                 wanted.add("disabled")
+            if director.core._orchestrator.desired.of_slot(name).is_surplus:
+                wanted.add("surplus")
             if kept != wanted:
                 found.append(f"{host} keeps {name} as {sorted(kept)}, not {sorted(wanted)}")
     return found
@@ -167,6 +169,7 @@ def _facts_in_plugin(instruction: Instruction) -> set[str]:
     facts = {
         "stopped": instruction.stopped_at > 0,
         "disabled": instruction.is_disabled,
+        "surplus": instruction.surplus_of != "",
         "stopped elsewhere": instruction.is_stopped_elsewhere and not instruction.stopped_at,
         f"assigned to {instruction.assigned_to}": instruction.assigned_to != "",
     }
@@ -262,7 +265,13 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         if each.state in FAILED_HEALTH:
             rule = workload.rules.process(each.application_name, each.process_name)
             failing[each.namespec] = rule.required
-    counted = [_counted(status, done) for status in statuses]
+    desired = agent.core._orchestrator.desired
+    counted = [
+        _counted(status, done)
+        for status in statuses
+        if status.addresses
+        or not desired.of_slot(f"{status.application_name}:{status.process_name}").is_surplus
+    ]
     truth = [
         _failing(
             reference_model.application_status(group, counted, workload.process_rules), failing

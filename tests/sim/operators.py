@@ -20,7 +20,14 @@ from tests.memory_bus import DeliveryRule
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
-from tests.sim.workload import BASIC_STRATEGIES, CONCILIATION_STRATEGIES, FIRST_FULL_SEED, Workload
+from tests.sim.workload import (
+    BASIC_STRATEGIES,
+    CONCILIATION_STRATEGIES,
+    FIRST_FAILOVER_SEED,
+    FIRST_FULL_SEED,
+    SCALED,
+    Workload,
+)
 
 _WEIGHTS: Final = {
     Action.START: 16,
@@ -55,6 +62,8 @@ TWICE: Final = 0.2
 RELOAD: Final = 0.04
 #: The probability that a command is `start --all` or `stop --all`.
 FOR_ALL: Final = 0.12
+#: The probability that a `scale` accompanies a command.
+SCALE: Final = 0.25
 #: As the target of START_APPLICATION or STOP_APPLICATION, this stands for `--all`.
 ALL: Final = "*"
 #: A member asks its director for a lost response at this interval (`agent/relay/member.py`).
@@ -100,6 +109,7 @@ class Operators:
     ) -> None:
         self._rng = rng
         self._all_rng = Random(f"commands for all of {seed}") if seed >= FIRST_FULL_SEED else None
+        self._scale_rng = Random(f"scaling of {seed}") if seed >= FIRST_FAILOVER_SEED else None
         self._scheduler = scheduler
         self._hosts = hosts
         self._workload = workload
@@ -115,6 +125,8 @@ class Operators:
             running: programs that the command is likely to stop or restart.
         """
         host = host or self._rng.choice(list(self._hosts))
+        if self._scale_rng is not None and self._scale_rng.random() < SCALE:
+            self._scale(host, self._scale_rng)
         if self._all_rng is not None and self._all_rng.random() < FOR_ALL:
             action = self._all_rng.choice([Action.START_APPLICATION, Action.STOP_APPLICATION])
             self.issue(host, action, ALL, waits=self._all_rng.random() < 0.6)
@@ -178,6 +190,21 @@ class Operators:
             strategy=strategy if action is Action.CONCILIATE else None,
         )
         self._send(host, command, *self._method(command, target))
+
+    def _scale(self, host: str, rng: Random) -> None:
+        program = rng.choice(list(SCALED.values()))
+        names = sorted(name for name in SCALED if SCALED[name] == program)
+        names.sort(key=lambda name: self._workload.indexes.get(name, 0))
+        command = Command(
+            action=Action.SCALE,
+            host=host,
+            issued_s=self._scheduler.now_s,
+            targets=tuple(names),
+            count=rng.randint(0, len(names)),
+            waits=rng.random() < 0.6,
+        )
+        target = f"{application_of(names[0])}:{program}"
+        self._send(host, command, "scale", target, command.count, command.waits)
 
     def apply_rules(self, host: str) -> None:
         """Install the rules file of a host on all hosts."""

@@ -351,6 +351,7 @@ class PublishedCheck:
                 processes[each].was(*PRESENT_STATES)
                 or (S.UNKNOWN, True) in processes[each].ends
                 or self._completed(name, each)
+                or self._was_scaled_down(f"{name}:{each}")
                 for each in required
             )
         if status.major_failure:
@@ -358,6 +359,10 @@ class PublishedCheck:
         else:
             is_true = may_be_fine or status.state is not ApplicationState.RUNNING
         return is_true and (may_be_minor or not status.minor_failure)
+
+    def _was_scaled_down(self, namespec: str) -> bool:
+        scales = (each for each in self._history.commands if each.action is Action.SCALE)
+        return any(namespec in each.targets[each.count :] for each in scales)
 
     def _completed(self, application: str, process: str) -> bool:
         """Return whether a program has ever exited as expected. Supervisord forgets that."""

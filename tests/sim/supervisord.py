@@ -31,7 +31,7 @@ from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action
-from tests.sim.workload import Key, Workload
+from tests.sim.workload import SCALED, Key, Workload
 
 S = ProcessState
 
@@ -567,7 +567,13 @@ class Supervisord:
     def _new_infos(self, group: str) -> tuple[ProcessInfo, ...]:
         indexes = self._workload.indexes
         return tuple(
-            ProcessInfo(group, name, S.STOPPED, index=indexes.get(f"{group}:{name}"))
+            ProcessInfo(
+                group,
+                name,
+                S.STOPPED,
+                index=indexes.get(f"{group}:{name}"),
+                program=SCALED.get(f"{group}:{name}", name),
+            )
             for name in self._workload.groups[group]
         )
 

@@ -32,6 +32,13 @@ FIRST_RECOVERY_SEED: Final = 5000
 FIRST_FAILOVER_SEED: Final = 10000
 #: The digest of the rules file that contains `Workload.edited_rules`.
 EDITED: Final = "edited"
+#: The programs that operators scale, by the namespec of each process.
+SCALED: Final = {
+    "office:desk": "staff",
+    "office:mail": "staff",
+    "office:clock": "clock",
+    "shop:db": "db",
+}
 #: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
 BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
 BASIC_FAILURE_STRATEGIES: Final = tuple(RunningFailureStrategy)[:4]

@@ -84,7 +84,8 @@ def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferre
         raise CommandRejectedError(
             "FAILED",
             f"cannot scale {program}: {group} is not in the rules. Hint: add <application name="
-            f"\"{group}\"><failover>spread</failover></application> and run 'supvisors rules apply'",
+            f'"{group}"><failover>spread</failover></application>, then run '
+            "'supvisors rules apply'",
         )
     if not 0 <= count <= len(names):
         raise CommandRejectedError(

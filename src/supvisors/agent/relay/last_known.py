@@ -14,7 +14,7 @@ from typing import Final
 
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import ISOLATED_STATES
-from supvisors.core.state.application_table import Tally, has_exited_as_expected, share_of
+from supvisors.core.state.application_table import Progress, Tally, has_exited_as_expected, share_of
 from supvisors.core.view import ClusterView
 from supvisors.domain.model import (
     FAILED_HEALTH,
@@ -171,6 +171,15 @@ class PartialView:
         allowed = self._rules().process(process.application_name, process.process_name).addresses
         return self._covered.issuperset(allowed)
 
+    def _is_spare(self, process: ProcessStatus) -> bool:
+        """Return whether a process is still down as it was while its application had no failure."""
+        healthy = ApplicationStatus(
+            process.application_name, ApplicationState.RUNNING, False, False
+        )
+        return not process.addresses and all(
+            self._known.get(key_of(e)) == e for e in (process, healthy)
+        )
+
     def _application(self, name: str) -> Body | None:
         """Compute an application's status from its processes.
 
@@ -194,7 +203,8 @@ class PartialView:
                 own = health[process.process_name]
                 rule = self._rules().process(name, process.process_name)
                 has_failed_check = not FAILED_HEALTH.isdisjoint(own.values())
-                tally.add(share_of(process, rule, has_failed_check=has_failed_check), 1)
+                progress = Progress(is_spare=self._is_spare(process))
+                tally.add(share_of(process, rule, progress, has_failed_check=has_failed_check), 1)
                 is_ready = process.state is ProcessState.RUNNING and any(
                     own.get(host) in (None, HealthState.READY) for host in process.addresses
                 )

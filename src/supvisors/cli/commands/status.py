@@ -279,8 +279,9 @@ def show_status(
         from supvisors.cli.commands.plans import print_plans
 
         print_plans(console, found["plans"])
-    scales = (f"scaled by {e['why']}" for e in found["intents"] if e["wanted"] == "surplus")
-    notes = [*found["notes"], *dict.fromkeys(scales)]
+    notes = found["notes"] + sorted(
+        {f"scaled by {each['why']}" for each in found["intents"] if each["wanted"] == "surplus"}
+    )
     # Other problems would only repeat their one warning.
     summaries = [
         each["title"]
