@@ -24,7 +24,10 @@ command = {RUN_FOREVER}
 process_name = %(process_num)d-queue
 numprocs = 6
 numprocs_start = 8
+autostart = false
 startsecs = 0
+[program:ntp]
+command = {RUN_FOREVER}
 [program:cache]
 command = {RUN_FOREVER}
 process_name = cache%(process_num)d
@@ -83,7 +86,7 @@ def test_bad_input_is_rejected_with_the_fix(hosts: Cluster) -> None:
     api = hosts.by_name["desk"].rpc().supvisors
     api.scale("shop:worker", 2)
     before = pids(hosts)
-    assert "choose 0 to 6" in cli(hosts, "scale shop:worker -1", status=2)
+    assert "choose 0 to 6" in cli(hosts, "scale shop:worker -1", status=1)
     for name, count, fix in (
         ("shop:worker", 7, "raise numprocs"),
         ("shop:8-queue", 1, "Did you mean 'shop:worker'"),

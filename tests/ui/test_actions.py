@@ -68,6 +68,19 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     tab.wait_consistent(shop.conf)
 
 
+def test_a_program_is_scaled_down_and_up(tab: Tab, shop: Shop) -> None:
+    shop.supervisords["gamma"].rpc().supvisors.scale("shop:web_10", 1)  # it has no numprocs
+    tab.row("shop:web_10").click()
+    for count in (0, 1):
+        tab.button("Scale").click()
+        tab.dialog.get_by_label("Number of processes").select_option(str(count))
+        tab.button("Scale shop:web_10").click()
+        finish(tab, "Scale shop:web_10")
+        assert len(shop.places("shop:web_10")) == count
+        expect(tab.detail).to_contain_text(f"{count} of 1")
+        expect(tab.row("shop:web_10").get_by_text("scaled down")).to_have_count(1 - count)
+
+
 def test_accidental_clicks_and_keys_start_nothing(tab: Tab, shop: Shop) -> None:
     tab.row("tool:idle").click()
     tab.button("Start").hover()
