@@ -156,3 +156,9 @@ def test_health_that_a_new_director_lacks_is_published_as_none() -> None:
     mirror.begin_snapshot(is_partial=False, is_own=False)
     assert far.cleared() in published(mirror.end_batch(ends_snapshot=True, is_partial=False))
     assert mirror.last_known() == []
+
+
+def test_a_process_that_was_down_in_a_healthy_application_does_not_become_a_failure() -> None:
+    known = [running("db", "far"), ended("web"), ended("pinned"), SHOP]
+    _, bodies = alone(known, ended("db"), ended("web"), running("pinned", "m"))
+    assert [body for body in bodies if isinstance(body, ApplicationStatus)] == [SHOP]
