@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.core.protocol.records import Cause
 from supvisors.domain.model import ConciliationStrategy, ExtraArgs
 from supvisors.domain.patterns import HINT, PatternError
 
@@ -16,11 +15,11 @@ USER_STRATEGY: Final = (
 ) + ", ".join(each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER)
 
 
-def surplus(named: str, scale: Cause) -> str:
+def surplus(named: str, program: str, count: int) -> str:
     """Return the message for an attempt to start a process above the count of its program."""
     return (
-        f"{named} cannot start, because {scale.subject} is scaled to {scale.count}. Hint: raise "
-        f"the count with 'supvisors scale {scale.subject} N'"
+        f"{named} cannot start, because {program} is scaled to {count}. Hint: raise "
+        f"the count with 'supvisors scale {program} N'"
     )
 
 

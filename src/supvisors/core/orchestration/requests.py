@@ -499,9 +499,8 @@ class Requests:
         if counted := [p for p in enabled if not self._desired.of_slot(p.namespec).is_surplus]:
             return counted
         name = enabled[0].namespec
-        raise RequestRejectedError(
-            "FAILED", rejections.surplus(name, self._desired.get(name).scale)
-        )
+        scale = self._desired.get(name).scale
+        raise RequestRejectedError("FAILED", rejections.surplus(name, scale.subject, scale.count))
 
     def _runs(self, process: Process, host: str) -> bool:
         """Return whether a process is already running or starting, so that a start is pointless."""
