@@ -70,6 +70,7 @@ class AllManaged:
 
     applications = ()
     patterns = ("",)
+    group_rules = ()
     labels = ()
 
     def __init__(self, single: bool) -> None:

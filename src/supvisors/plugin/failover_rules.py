@@ -33,6 +33,6 @@ def read_group_rules(options: Mapping[str, str]) -> list[GroupRule]:
             raise ValueError("entities could exhaust the memory of supervisord")
         for node in ElementTree.fromstring(text).iterfind("application"):
             has_failover = node.find("failover") is not None
-            name = node.get("name")
+            name = node.get("name", "")
             rules.append(GroupRule(name or node.get("pattern", ""), not name, has_failover))
     return rules
