@@ -397,7 +397,7 @@ class SlotBody(TypedDict):
     hint: str
 
 
-class ScaleBody(TypedDict):
+class ProgramCountBody(TypedDict):
     """How many of the `numprocs` processes of a managed `GROUP:PROGRAM` may run."""
 
     program: str
@@ -423,7 +423,7 @@ class WhyBody(StateBody):
     places: list[PlaceBody]
     restarts: int
     transitions: list[TransitionBody]
-    scale: NotRequired[ScaleBody]
+    scale: NotRequired[ProgramCountBody]
 
 
 class ProcessReasonBody(TypedDict):

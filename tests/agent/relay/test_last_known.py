@@ -159,6 +159,6 @@ def test_health_that_a_new_director_lacks_is_published_as_none() -> None:
 
 
 def test_a_process_that_was_down_in_a_healthy_application_does_not_become_a_failure() -> None:
-    known = [running("db", "far"), ended("web"), ended("pinned"), SHOP]
+    known: list[Body] = [running("db", "far"), ended("web"), ended("pinned"), SHOP]
     _, bodies = alone(known, ended("db"), ended("web"), running("pinned", "m"))
     assert [body for body in bodies if isinstance(body, ApplicationStatus)] == [SHOP]
