@@ -116,6 +116,13 @@ class Cluster:
             BASE.replace("identifier = alpha", f"identifier = {name}"),
         )
 
+    def separate_nodes(self) -> None:
+        """Give each host its own loopback address, so that it counts as a machine of its own."""
+        for number, name in enumerate(self.names, 1):
+            self.places[name] = f"127.0.0.{number}:{self.port(name)}"
+        for name in self.names:
+            self.write(name, self.names)
+
     def port(self, name: str) -> int:
         """Return the `internal_port` of an address."""
         return int(self.places[name].rpartition(":")[2])

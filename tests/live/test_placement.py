@@ -197,3 +197,32 @@ def test_a_crash_restarts_the_cluster_once_and_another_shuts_it_down(tmp_path: P
 
         crash(hosts, "plant:valve", "alpha")
         assert host.wait_ended() == 0
+
+
+APART = """<root><application name="store"><failover>spread</failover>
+  <program pattern="db_"><apart>db</apart></program>
+</application></root>"""
+
+
+def test_process_with_apart_waits_for_a_free_machine_after_the_master_is_lost(
+    tmp_path: Path,
+) -> None:
+    lines = {"db": "numprocs = 3\nprocess_name = db_%(process_num)d"}
+    names = [f"store:db_{number}" for number in range(3)]
+    with managed(tmp_path, APART, written=programs({"store": ("db",)}, lines=lines)) as hosts:
+        hosts.separate_nodes()
+        hosts.start()
+        spread = [[host] for host in hosts.names]
+        wait_for(lambda: sorted(copies(hosts, name) for name in names) == spread, hosts.logs)
+        held = {copies(hosts, name)[0]: name for name in names}
+        lost = hosts.status("alpha")["master"]
+        others = hosts.others(lost)
+        pids = [pid_of(hosts, held[host], host) for host in others]
+        hosts.kill_host(lost)
+        wait_for(lambda: "stay apart" in str(hosts.status(others[0])["warnings"]), hosts.logs)
+        assert "apart" in run("-c", hosts.by_name[others[0]].conf, "status").stdout
+        assert held[others[1]] in run("-c", hosts.by_name[others[0]].conf, "why", held[lost]).stdout
+        assert not copies(hosts, held[lost], *others)
+        hosts.start(lost)
+        wait_copies(hosts, held[lost], [lost])
+        assert [pid_of(hosts, held[host], host) for host in others] == pids

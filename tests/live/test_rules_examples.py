@@ -240,6 +240,8 @@ def test_an_example_runs_again_after_a_host_is_killed(tmp_path: Path, name: str)
     must_run = example.services - example.marked
     assert must_run, "an example should show a failover"
     with example.cluster(tmp_path) as hosts:
+        if "<apart>" in example.text:
+            hosts.separate_nodes()
         before = start_everything(hosts, example)
         candidates = list(HOSTS)
         for is_last in (False, True) if LONG else (True,):
