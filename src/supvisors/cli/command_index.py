@@ -40,6 +40,8 @@ INDEX: Final = {
             "Restart programs or applications.", True),
         "move": ("commands.control",
             "Move a program to another host.", False),
+        "scale": ("commands.control",
+            "Set how many processes of a program run.", False),
         "disable": ("commands.programs",
             "Prevent a program from being started.", True),
         "enable": ("commands.programs",

@@ -8,8 +8,8 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import ControlBody
-from supvisors.cli.command_table import top_level
 from supvisors.base.plain_text import printable
+from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import (
@@ -234,6 +234,7 @@ def move(
     print_result("move_process", True, text, as_json)
 
 
+@top_level("Control programs", 45)
 def scale(
     name: Annotated[str, typer.Argument(metavar="GROUP:PROGRAM", help="A program with numprocs.")],
     count: Annotated[int, typer.Argument(metavar="N", help="The count, from 0 to numprocs.")],
