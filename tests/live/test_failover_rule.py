@@ -112,8 +112,7 @@ def test_running_group_comes_under_failover_with_two_commands(hosts: list[LiveHo
     assert_not_autostarted(first)
 
     (standby,) = set(others) - {home}  # its rules file lacks the rule
-    more = standby.conf.read_text().replace(", worker", ", worker\npriority = 5")
-    standby.conf.write_text(more)
+    standby.conf.write_text(standby.conf.read_text().replace(", worker", ", worker\npriority = 5"))
     assert "shop: updated" in standby.ctl("update")
     assert_not_autostarted(standby)
     reload(standby)
