@@ -195,7 +195,7 @@ class Translation:
         if not items:
             return
         instances, problems = _parse_instances(
-            items, self._context.http_port, self._number("internal_port")
+            items, self._context.http_port, int(self._number("internal_port"))
         )
         if problems:
             self._error("address_list", "; ".join(problems), _LIST_HINT)
@@ -350,13 +350,13 @@ class Translation:
             "'supvisors disable' for each program",
         )
 
-    def _number(self, name: str) -> int:
+    def _number(self, name: str) -> float:
         """Return the value of a current option, or its default if it is not set or invalid."""
         option = _TABLE[name]
         try:
-            return int(option.kind.read(self.options.get(name, "").strip()))
+            return float(option.kind.read(self.options.get(name, "").strip()))
         except ValueError:
-            return int(option.default)
+            return float(option.default)
 
     def _error(self, name: str, problem: str, hint: str) -> None:
         self.problems.append(self._problem(name, problem, hint))

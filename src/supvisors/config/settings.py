@@ -79,7 +79,7 @@ class Settings:
     rules_file: str | None
     auto_fence: bool
     synchro_timeout_s: int
-    tick_period_s: int
+    tick_period_s: float
     inactivity_ticks: int
     quorum: int
     quorum_follows: bool

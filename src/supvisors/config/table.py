@@ -105,6 +105,16 @@ def port_kind(example: int, high: int = PORT_MAX) -> OptionKind:
     return integer_kind(1, high, example, "a port")
 
 
+def _read_tick_period(text: str) -> float:
+    """Return a whole number as an `int`, so that `1` and `1.0` have the same digest."""
+    if not re.fullmatch(r"[+-]?[0-9]{0,18}\.?[0-9]{1,3}", text):
+        raise ValueError("not a number with at most three decimal places")
+    seconds = float(text)
+    if not 0.1 <= seconds <= 60:
+        raise ValueError("not in the range from 0.1 to 60")
+    return int(seconds) if seconds.is_integer() else seconds
+
+
 def _read_labels(text: str) -> tuple[str, ...]:
     entries = filter(None, (entry.strip() for entry in text.split(",")))
     labels = tuple(dict.fromkeys(entry.removeprefix(LABEL_PREFIX) for entry in entries))
@@ -329,7 +339,11 @@ OPTIONS: Final = (
         "synchro_timeout_s",
     ),
     Option(
-        "tick_period", integer_kind(1, 60, 1), 1, "Seconds between two heartbeats.", "tick_period_s"
+        "tick_period",
+        OptionKind(_read_tick_period, "a number from 0.1 to 60", "0.25"),
+        1,
+        "Seconds between two heartbeats.",
+        "tick_period_s",
     ),
     Option(
         "inactivity_ticks",

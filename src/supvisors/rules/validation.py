@@ -6,6 +6,7 @@ does not, because an agent that refused to start would stop the failover of all 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
@@ -51,7 +52,7 @@ def _check_self_fence(
     detection_s = settings.tick_period_s * settings.inactivity_ticks
     if settings.topology is Topology.NATS:
         detection_s = max(detection_s, MASTER_LEASE_S)
-    min_s = 2 * (detection_s + ELECTION_TICKS * settings.tick_period_s)
+    min_s = math.ceil(2 * (detection_s + ELECTION_TICKS * settings.tick_period_s))
     for line, path, seconds in elements:
         if seconds < min_s:
             problem = (
