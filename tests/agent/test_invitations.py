@@ -238,7 +238,9 @@ def test_joining_host_receives_several_rules_files_as_one(tmp_path: Path) -> Non
 def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Path) -> None:
     (tmp_path / "rules.xml").write_text("<root/>")
     shared = {"quorum": "2", "auto_fence": "true", "starting_strategy": "LESS_LOADED"}
-    it = Director(tmp_path, True, rules_file=str(tmp_path / "rules.xml"), **shared)
+    it = Director(
+        tmp_path, True, rules_file=str(tmp_path / "rules.xml"), tick_period="0.25", **shared
+    )
     it.store.add_pending("beta", KEY)
     conf = it.host("gamma")
     before = Path(conf).read_bytes()
@@ -254,6 +256,7 @@ def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Pat
     assert target.store.peers() == {**it.store.peers(), "alpha": it.store.public()}
     assert target.store.pending_keys() == {"beta": KEY}
     assert Path(target.settings.rules_file or "").read_text() == "<root/>"
+    assert target.settings.tick_period_s == 0.25
     for option in shared:
         assert getattr(target.settings, option) == getattr(it.settings, option)
     (state_dir / "roster.json").unlink()

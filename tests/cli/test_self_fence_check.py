@@ -23,6 +23,8 @@ RULES = """<root><application name="db">
         (16, 3, "", False, ""),
         (15, 3, "", False, "two changes of master, which take 16 s"),
         (16, 3, "tick_period = 2", False, "Use at least 32"),
+        (4, 3, "tick_period = 0.25", False, ""),
+        (4, 3, "tick_period = 0.3", False, "Use at least 5,"),
         (16, 3, "quorum = 1", False, "the quorum is 1 of 3 directors"),
         (16, 2, "", False, "Set quorum = 2"),
         (16, 2, "quorum = 2", False, ""),

@@ -118,3 +118,7 @@ def test_host_specific_options_do_not_change_the_digests() -> None:
         settings(), event_port=1, state_dir="/x", logfile="/y", loglevel="debug", user="nobody"
     )
     assert digests(changed) == digests(settings())
+
+
+def test_the_spelling_of_tick_period_does_not_change_the_digest() -> None:
+    assert digests(settings(tick_period="1.0")) == digests(settings())

@@ -381,3 +381,14 @@ def test_an_error_is_temporary_only_if_a_new_address_or_host_name_can_fix_it(
     with pytest.raises(ConfigError) as caught:
         parse(options)
     assert caught.value.is_temporary is is_temporary
+
+
+def test_heartbeat_timeout_must_be_long_enough_for_the_topology() -> None:
+    fast = {"tick_period": "0.25"}
+    assert parse(fast)[0].tick_period_s == 0.25
+    (error,) = errors_of({**fast, "inactivity_ticks": "3"})
+    assert "after 0.75 s" in error
+    assert "set inactivity_ticks = 4" in error
+    (error,) = errors_of({**fast, "cluster": "nats://127.0.0.1:4222", "directors": "d1"})
+    assert "another NATS server" in error
+    assert "set inactivity_ticks = 8" in error

@@ -38,7 +38,7 @@ PAIRS = {name: [key.decode() for key in zmq.curve_keypair()] for name in ("alpha
 class End:
     """One of two transports, in a context of its own."""
 
-    def __init__(self, name: str, ends: dict[str, Endpoint]) -> None:
+    def __init__(self, name: str, ends: dict[str, Endpoint], tick_s: float = 1.0) -> None:
         (self.other,) = ends.keys() - {name}
         self.facts: list[BusInput] = []
         self.log = RecordingLog()
@@ -47,7 +47,7 @@ class End:
         self.keys = Keys(PAIRS[name][0], PAIRS[name][1], {self.other: PAIRS[self.other][0]}, {})
         self.security = CurveSecurity(self._context, self.keys, name, self.log)
         agent = LocalAgent("1", lambda *_asked: make_snapshot(1), self.facts.append)
-        local = LocalLinkConfig(self._context, ends[name], self.security)
+        local = LocalLinkConfig(self._context, ends[name], self.security, tick_s=tick_s)
         self.bus = ZmqTransport(local, [ends[self.other]], agent, self.log)
 
     def speak(self) -> None:
@@ -127,6 +127,20 @@ def test_socket_connects_soon_after_its_packets_were_dropped_for_a_long_time() -
         listener.accept()[0].close()
         listener.settimeout(2.5)
         listener.accept()[0].close()
+
+
+def test_delay_between_reconnections_is_at_most_one_tick() -> None:
+    async def scenario() -> None:
+        ends = {name: Endpoint(name, "127.0.0.1", internal_port()) for name in PAIRS}
+        alpha, beta = End("alpha", ends, 0.25), End("beta", ends, 2.0)
+        await until(lambda: alpha.is_linked() and beta.is_linked(), alpha, beta)
+        streams = [end.bus._links[end.other]._stream for end in (alpha, beta)]
+        delays_ms = [each.socket.get(zmq.RECONNECT_IVL_MAX) for each in streams if each]
+        alpha.close()
+        beta.close()
+        assert delays_ms == [250, 1000]
+
+    asyncio.run(scenario())
 
 
 @pytest.mark.parametrize("spare", range(6))

@@ -45,7 +45,9 @@ def run_event(cluster: Cluster, name: str) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.drill", description=__doc__)
     parser.add_argument("events", nargs="*", metavar="EVENT", help=f"default: {' '.join(EVENTS)}")
-    pending = parser.parse_args().events or list(EVENTS)
+    parser.add_argument("--fast", action="store_true", help="tick_period 0.25 and self_fence 4")
+    options = parser.parse_args()
+    pending = options.events or list(EVENTS)
     if unknown := [name for name in pending if name not in EVENTS]:
         parser.error(f"unknown event {unknown[0]}. Hint: choose from {', '.join(EVENTS)}")
     for name in "netns", "mmdebstrap":
@@ -57,7 +59,7 @@ def main() -> int:
     failed = []
     print(ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "OVERLAP", "RESULT"), flush=True)
     while pending:
-        with running_cluster() as cluster:
+        with running_cluster(is_fast=options.fast) as cluster:
             while pending:
                 name = pending.pop(0)
                 if not run_event(cluster, name):

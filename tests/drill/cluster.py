@@ -94,8 +94,16 @@ def _install(host: Host) -> None:
     host.wait_for("supervisorctl pid")
 
 
+def _use_fast_setting(first: Host) -> None:
+    """Set `tick_period`, which the other hosts get when they join, and the lowest `self_fence`."""
+    first.run(r"sed -i '/^\[supvisors]/a tick_period = 0.25' /etc/supervisor/conf.d/supvisors.conf")
+    first.run("sed -i 's/<self_fence>16/<self_fence>4/' /srv/shop/rules.xml")
+    first.run("supervisorctl reread && supervisorctl restart supvisors")
+    wait_until(lambda: status_of(first).get("master"), "the restart of the agent")
+
+
 @contextmanager
-def running_cluster() -> Iterator[Cluster]:
+def running_cluster(*, is_fast: bool) -> Iterator[Cluster]:
     """Boot new hosts, form a cluster, and apply the rules of the service."""
     root = debian_root("drill", PACKAGES)
     names = ("alpha", "beta", "gamma")
@@ -107,6 +115,8 @@ def running_cluster() -> Iterator[Cluster]:
             list(pool.map(_install, hosts.values()))
         alpha = hosts["alpha"]
         alpha.run("supvisors init --reload --yes")
+        if is_fast:
+            _use_fast_setting(alpha)
         for name in names[1:]:
             alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
         alpha.run("supvisors rules apply /srv/shop/rules.xml --yes")

@@ -28,7 +28,12 @@ SELF_FENCE_S: Final = {MESH: 16, STAR: 16, NATS: 26}
 
 
 def cluster(
-    topology: Topology, host: str, *faults: Fault, is_fenced: bool = True, seed: int = 1
+    topology: Topology,
+    host: str,
+    *faults: Fault,
+    is_fenced: bool = True,
+    seed: int = 1,
+    is_fast: bool = False,
 ) -> World:
     """Return a cluster whose first master is alpha, and in which a program starts on `host`.
 
@@ -38,12 +43,13 @@ def cluster(
     names = directors if topology is MESH else NAMES[:4]
     heal_s = 1.0 + max(fault.at_s + fault.for_s for fault in faults) if faults else 0.0
     starts_s = dict.fromkeys(names, 0.0)
-    plan = Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(), faults, heal_s)
+    tick_s, fence_s = (0.25, 4) if is_fast else (1.0, SELF_FENCE_S[topology])
+    plan = Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(tick_s), faults, heal_s)
     rule = ProcessRule(
         start_sequence=1,
         addresses=(host, *(name for name in reversed(names) if name != host)),
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
-        self_fence=SELF_FENCE_S[topology] if is_fenced else 0,
+        self_fence=fence_s if is_fenced else 0,
     )
     workload = Workload(
         programs={("shop", "db"): Program(autorestart="always", stop_time_s=(9.0, 9.0))},

@@ -30,6 +30,7 @@ from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.expected_state import conflicts, differences, unexplained, unfinished
 from tests.sim.failover import with_failover
 from tests.sim.failure_detection import ISOLATED_STATES
+from tests.sim.fast_ticks import with_fast_ticks
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
 from tests.sim.floods import with_flood
 from tests.sim.formulas import with_formulas
@@ -174,6 +175,7 @@ class World:
         if self.plan.may_be_silent:  # there is no master without enough agents
             self.workload = replace(self.workload, quorum=None)
         self.plan = with_lasting_faults(self.plan, self.workload, seed)
+        self.plan = with_fast_ticks(self.plan, seed)
 
     def _random_workload(self, seed: int) -> Workload:
         names = tuple(self.plan.lists)
@@ -231,7 +233,7 @@ class World:
         self._every(SAMPLE_S, self.operators.notice_disconnections)
         self._every(PROGRAM_EVENT_INTERVAL_S, self._apply_program_event)
         self._every(PROBE_S, self._probe)
-        self._every(POLL_INTERVAL_S, self.probes.poll)
+        self._every(POLL_INTERVAL_S * min(1.0, self.plan.limits.tick_period_s), self.probes.poll)
         if self.workload.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
         self._every(SAMPLE_S, self.clones.sample)

@@ -45,7 +45,7 @@ def make_engine(
         store = (keys, KeyStore(settings.state_dir)) if keys and settings.state_dir else None
         own = _endpoint(settings.local)
         others = [_endpoint(entry) for entry in peers]
-        return ZmqEngine(context, own, others, store, agent, log), None
+        return ZmqEngine(context, own, others, store, agent, log, settings.tick_period_s), None
     from supvisors.bus.nats.engine import NatsEngine
 
     options = nats_options(settings)

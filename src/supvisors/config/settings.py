@@ -5,6 +5,7 @@ Invalid input never raises anything other than `ConfigError`.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -206,6 +207,7 @@ def parse_settings(
         _set_quorum(reader, values)
     if not reader.has_error("address_list", "internal_port"):
         _set_local(reader, values, identifier, host)
+    _check_heartbeat_timeout(reader, values)
     _check_rules_options(reader)
     if not reader.has_error("event_port", "internal_port"):
         _check_ports(reader, values)
@@ -252,6 +254,22 @@ def _set_quorum(reader: SectionReader, values: dict[str, Any]) -> None:
             "quorum",
             f"the quorum is larger than the number of {voters}, which is {count}",
             f"Use a number up to {count}, for example: quorum = {count // 2 + 1}",
+        )
+
+
+def _check_heartbeat_timeout(reader: SectionReader, values: Mapping[str, Any]) -> None:
+    if reader.has_error("cluster", "tick_period", "inactivity_ticks"):
+        return
+    tick_s = values["tick_period_s"]
+    timeout_s = tick_s * values["inactivity_ticks"]
+    is_nats = values["cluster"].topology is Topology.NATS
+    min_s, task = (2, "switch to another NATS server") if is_nats else (1, "resend lost packets")
+    if timeout_s < min_s:
+        reader.add_error(
+            "tick_period",
+            f"hosts would time out after {timeout_s:g} s (tick_period times inactivity_ticks), but "
+            f"a live host can need {min_s} s to {task}",
+            f"Raise tick_period, or set inactivity_ticks = {math.ceil(min_s / tick_s)}",
         )
 
 

@@ -110,8 +110,8 @@ def _read_tick_period(text: str) -> float:
     if not re.fullmatch(r"[+-]?[0-9]{0,18}\.?[0-9]{1,3}", text):
         raise ValueError("not a number with at most three decimal places")
     seconds = float(text)
-    if not 0.1 <= seconds <= 60:
-        raise ValueError("not in the range from 0.1 to 60")
+    if not 0.2 <= seconds <= 60:  # TCP needs 0.2 s to retransmit a lost heartbeat
+        raise ValueError("not in the range from 0.2 to 60")
     return int(seconds) if seconds.is_integer() else seconds
 
 
@@ -340,10 +340,11 @@ OPTIONS: Final = (
     ),
     Option(
         "tick_period",
-        OptionKind(_read_tick_period, "a number from 0.1 to 60", "0.25"),
+        OptionKind(_read_tick_period, "a number from 0.2 to 60", "0.25"),
         1,
         "Seconds between two heartbeats.",
         "tick_period_s",
+        details="Before you change it, read [Fail over faster](configuration.md#fail-over-faster).",
     ),
     Option(
         "inactivity_ticks",

@@ -105,7 +105,7 @@ class FeedFollower:
         log: Log,
     ) -> None:
         self._address = address
-        self._tick_s = tick_s
+        self._tick_s = max(tick_s, 1.0)  # fast ticks do not speed up connecting to a director
         self._checkpoints = checkpoints
         self._directors = directors
         self._request = request

@@ -74,6 +74,7 @@ class ZmqEngine:
         keys: tuple[Keys, KeyStore] | None,
         agent: LocalAgent,
         log: Log,
+        tick_s: float = 1.0,
     ) -> None:
         self._context = context
         self._own = own
@@ -102,7 +103,7 @@ class ZmqEngine:
             if peers:
                 self._start_authenticator()
             self.bus = ZmqTransport(
-                LocalLinkConfig(context, own, self._security), peers, agent, log
+                LocalLinkConfig(context, own, self._security, tick_s=tick_s), peers, agent, log
             )
         except Exception:
             self._close_security()

@@ -18,7 +18,7 @@ import zmq
 from supvisors.bus.codec import RESPONSE_BYTES_MAX, STREAM_BYTES_MAX
 from supvisors.bus.endpoint import Endpoint, Resolver, literal, url
 from supvisors.bus.zmq.reconnect import Reconnector
-from supvisors.bus.zmq.sockets import SocketReader, SocketSecurity, create_socket
+from supvisors.bus.zmq.sockets import RECONNECT_MS_MAX, SocketReader, SocketSecurity, create_socket
 from supvisors.system.log import Log
 
 #: The queue length for heartbeats and records, on each side of a link.
@@ -48,12 +48,14 @@ class LocalLinkConfig:
         endpoint: where this agent listens. Without keys, its name identifies this agent to peers.
         security: None if no keys are used, which is allowed only on the loopback network.
         topic: the prefix of the broadcasts to subscribe to.
+        tick_s: the time between two heartbeats, which limits the delay before a reconnection.
     """
 
     context: zmq.Context[Any]
     endpoint: Endpoint
     security: SocketSecurity | None = None
     topic: bytes = b""
+    tick_s: float = 1.0
 
 
 class PeerLink:
@@ -80,6 +82,7 @@ class PeerLink:
     ) -> None:
         self._context = local.context
         self._topic = local.topic
+        self._reconnect_ms_max = min(RECONNECT_MS_MAX, round(1000 * local.tick_s))
         self._own = local.endpoint.name
         self._peer = peer
         self._resolver = resolver
@@ -232,6 +235,7 @@ class PeerLink:
             (self._stream, self._peer.port),
             (self._requests, self._peer.request_port),
         ):
+            reader.socket.setsockopt(zmq.RECONNECT_IVL_MAX, self._reconnect_ms_max)
             if self._security is None:
                 self._reconnectors.append(Reconnector(reader, url(self._ip, port)))
             reader.socket.connect(url(self._ip, port))

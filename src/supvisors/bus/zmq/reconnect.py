@@ -16,7 +16,7 @@ from typing import Final
 import zmq
 
 from supvisors.bus.zmq.monitor import open_monitor
-from supvisors.bus.zmq.sockets import RECONNECT_MS, RECONNECT_MS_MAX, SocketReader
+from supvisors.bus.zmq.sockets import RECONNECT_MS, SocketReader
 
 #: ZeroMQ's own reconnection is postponed by a week, because disabling it would drop unread
 #: messages.
@@ -39,6 +39,7 @@ class Reconnector:
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._delay_ms = RECONNECT_MS
+        self._delay_ms_max = int(reader.socket.get(zmq.RECONNECT_IVL_MAX))
         reader.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER_MS)
         reader.socket.setsockopt(zmq.RECONNECT_IVL_MAX, 0)
         events = zmq.EVENT_CONNECTED | zmq.EVENT_CONNECT_RETRIED
@@ -58,7 +59,7 @@ class Reconnector:
             self._delay_ms = RECONNECT_MS
         elif self._timer is None:
             self._timer = self._loop.call_later(self._delay_ms / 1000, self._reconnect)
-            self._delay_ms = min(2 * self._delay_ms, RECONNECT_MS_MAX)
+            self._delay_ms = min(2 * self._delay_ms, self._delay_ms_max)
 
     def _reconnect(self) -> None:
         socket = self._reader.socket

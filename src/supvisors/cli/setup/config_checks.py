@@ -117,7 +117,12 @@ def examine(reading: ParsedConf) -> ConfFindings:
         )
         http_faults, http_warnings = check_http_server(reading, settings)
         faults += [*section.faults, *port_faults, *http_faults]
-        warnings += [*section.warnings, *port_warnings, *http_warnings]
+        warnings += [
+            *section.warnings,
+            *port_warnings,
+            *http_warnings,
+            *_heartbeat_rate_warning(reading, settings),
+        ]
     interpreter = check_interpreter(reading)
     if interpreter.problem is not None:
         (warnings if interpreter.outcome is Outcome.UNKNOWN else faults).append(interpreter.problem)
@@ -303,6 +308,21 @@ def _large_cluster_note(reading: ParsedConf, settings: Settings | None) -> Itera
             "cluster = star, or set cluster to the URLs of NATS servers; see "
             "docs/large-clusters.md",
         )
+
+
+def _heartbeat_rate_warning(
+    reading: ParsedConf, settings: Settings | None
+) -> Iterator[ConfigProblem]:
+    if settings is None or settings.tick_period_s >= 1:
+        return
+    limit = 1000 if settings.topology is Topology.NATS else 300
+    rate = len(settings.addresses) / settings.tick_period_s
+    if rate > limit:
+        problem = (
+            f"the hosts send {rate:.0f} heartbeats per second, but this topology is designed for "
+            f"up to {limit}, so live hosts may time out"
+        )
+        yield problem_at(reading, SECTION, "tick_period", problem, "Use tick_period = 1")
 
 
 def _witness_note(reading: ParsedConf, settings: Settings | None) -> Iterator[ConfigProblem]:

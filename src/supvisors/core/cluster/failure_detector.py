@@ -3,7 +3,7 @@
 Only the master declares a loss (semantics, section 4). Four conditions must hold at that time, and
 again whenever a process is started because of the loss:
 
-- The master has a quorum, and had it for the whole inactivity timeout.
+- The master has a quorum, and has had it long enough for the host to reconnect.
 - No usable peer can reach the host.
 - No heartbeat of the host has arrived since.
 - Its supervisord does not respond to liveness probes.
@@ -129,7 +129,7 @@ class FailureDetector:
             return False
         if self._probes.is_dead(peer):
             return not self._membership.is_fresh(peer)
-        if self._checked_s < self._quorum_s + self._limits.inactivity_s:
+        if self._checked_s < self._quorum_s + self._limits.connect_s:
             return False
         # A host whose snapshot did not arrive is SILENT, even if it sends heartbeats and its
         # processes run.

@@ -62,6 +62,11 @@ class PeerLimits:
     def inactivity_s(self) -> float:
         return self.tick_period_s * self.inactivity_ticks
 
+    @property
+    def connect_s(self) -> float:
+        """The time allowed to connect or to send a snapshot, which fast ticks do not speed up."""
+        return max(self.tick_period_s, 1.0) * self.inactivity_ticks
+
 
 class Membership(Reachability):
     """Updates each peer's state (RUNNING, SILENT, ...) from its heartbeats and from timeouts.
@@ -112,7 +117,7 @@ class Membership(Reachability):
         # While a large cluster starts, members' snapshots can be late although their heartbeats are
         # on time.
         patience_s = limits.synchro_timeout_s if directors.has_members else 0.0
-        self.list_timeout_s = max(limits.inactivity_s, patience_s)
+        self.list_timeout_s = max(limits.connect_s, patience_s)
         #: Until when timeouts are suspended, and when a mass silence may suspend them again (None
         #: without NATS).
         self._held_s = NEVER
@@ -139,8 +144,8 @@ class Membership(Reachability):
             self._review(peer)
 
     def link(self, link: NatsLink) -> None:
-        """Suspend timeouts while NATS is unreachable, and for one inactivity timeout afterwards."""
-        self._held_s = self._clock.now + self._limits.inactivity_s if link.is_up else _FOREVER_S
+        """Suspend timeouts while NATS is unreachable, and until the peers can have reconnected."""
+        self._held_s = self._clock.now + self._limits.connect_s if link.is_up else _FOREVER_S
         self._mass_s = NEVER
 
     @property
@@ -387,7 +392,7 @@ class Membership(Reachability):
         They may be switching to another NATS server.
         """
         now = self._clock.now
-        limit_s = self._limits.inactivity_s
+        limit_s = self._limits.connect_s
         if self._mass_s is None or now < self._mass_s or self.is_held:
             return
         connected = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
@@ -442,11 +447,11 @@ class Membership(Reachability):
         """Return when a peer that has sent no heartbeat yet becomes SILENT.
 
         Programs that last ran on a peer wait for this, so a peer outside the core gets no more time
-        than it would between two heartbeats.
+        than it needs to connect.
         """
         timeout_s = self._limits.synchro_timeout_s
         if peer not in self._awaited:
-            timeout_s = min(timeout_s, self._limits.inactivity_s)
+            timeout_s = min(timeout_s, self._limits.connect_s)
         return peer.liveness.unknown_s + timeout_s
 
     def _review(self, peer: Address) -> None:

@@ -68,7 +68,7 @@ class PeerStreams:
             shared.clock,
             self._membership,
             self._request_snapshot,
-            limits.inactivity_s,
+            limits.connect_s,
             has_members=coordinator.directors.has_members,
         )
         self._directors = coordinator.directors
