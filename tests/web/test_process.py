@@ -59,7 +59,7 @@ def test_an_invalid_http_option_stops_only_the_server_and_is_reported_everywhere
 
 
 def test_without_the_http_extra_the_install_command_is_suggested(fresh: Host) -> None:
-    hidden = "import sys\nsys.modules.update(starlette=None, uvicorn=None, psutil=None)"
+    hidden = "import sys\nsys.modules.update(starlette=None, uvicorn=None)"
     fresh.supervisord.module_path("sitecustomize.py").write_text(hidden)
     fresh.write()
     fresh.supervisord.start()
@@ -67,7 +67,7 @@ def test_without_the_http_extra_the_install_command_is_suggested(fresh: Host) ->
     assert hint in fresh.supervisord.wait_state(HTTP_PROGRAM, "FATAL")["spawnerr"]
     path = fresh.supervisord.environment["PYTHONPATH"]
     assert hint in run_in_new_interpreter("check", fresh.supervisord.conf, PYTHONPATH=path).stdout
-    assert hint in run("stats", "-c", fresh.supervisord.conf).stderr
+    assert "alpha" in run("stats", "-c", fresh.supervisord.conf).stdout
 
 
 def test_a_killed_or_frozen_server_does_not_affect_other_programs(host: Host) -> None:

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.startup import StartupError
-from supvisors.base.installation import extra_hint
 from supvisors.domain.model import ProcessInfo
 from supvisors.system.tasks import in_thread
 
@@ -57,10 +56,6 @@ class LocalStatistics:
             self._measurements[of_host] = self._start_measurement(of_host)
         done, _ = await asyncio.wait([self._measurements[of_host]], timeout=TIMEOUT_S)
         outcome = done.pop().result() if done else TimeoutError("the measurement timed out")
-        if isinstance(outcome, ImportError):
-            raise StartupError(
-                f"{where} because psutil is not installed. Hint: on that host, {extra_hint('http')}"
-            )
         if isinstance(outcome, Exception):
             raise StartupError(
                 f"{where} ({outcome}). Hint: check that its /proc is mounted and its disks respond"

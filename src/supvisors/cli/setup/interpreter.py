@@ -34,7 +34,7 @@ from supvisors.runtime import pid_table_files
 
 TIMEOUT_S = 30
 SUPERVISOR_MIN: Final = (4, 2, 5)
-_AGENT_LIBRARIES: Final = ("lxml", "msgspec", "zmq")
+_AGENT_LIBRARIES: Final = ("lxml", "msgspec", "psutil", "zmq")
 _EXIT_WARNING: Final = (
     "With Supvisors in its configuration, supervisord would exit on a start or reload"
 )
