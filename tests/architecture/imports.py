@@ -59,7 +59,7 @@ ALLOWED = {
     "rules": _allow(
         "domain config",
         "lxml",
-        PURE | {"glob", "graphlib", "hashlib", "importlib", "os", "urllib"},
+        PURE | {"glob", "graphlib", "hashlib", "os", "pathlib", "urllib"},
     ),
     "core.protocol": _core(""),
     "core.protocol.limits": _allow("domain", "msgspec", PURE),
@@ -96,9 +96,7 @@ ALLOWED = {
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core(""),
-    "agent.dump": _allow(
-        "core.reconciler core.protocol.records domain", "msgspec", PURE | {"tomllib"}
-    ),
+    "agent.dump": _allow("core.reconciler core.protocol.records domain", "msgspec", PURE),
     "wire": _allow("utils domain", "msgspec", PURE),
     # These three are loaded into supervisord.
     "api.roles": _allow(standard=PURE),

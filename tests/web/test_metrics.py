@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -42,3 +43,19 @@ def test_metrics_and_snapshot_cover_ten_thousand_processes() -> None:
     for name in ("supvisors_process_up", "supvisors_processes"):
         assert sum(sample.value for sample in families[name]) == 10_000
     succeed(tool("promtool"), "check", "metrics", input=text)
+
+
+def test_metrics_recover_if_the_first_scrape_has_no_descriptor_to_import_its_library() -> None:
+    program = """
+import resource
+from supvisors.web.routes.metrics import exposition
+
+limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+try:
+    exposition([])
+except OSError:
+    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+    print(exposition([("agent_up", 1)]).decode())
+"""
+    assert "supvisors_agent_up 1" in succeed(sys.executable, "-c", program)

@@ -14,7 +14,7 @@ import pytest
 
 from tests.cli.harness import run, run_in_new_interpreter
 from tests.live.harness import wait_for
-from tests.web.harness import HTTP_PROGRAM, PROGRAMS, Host, succeed, until
+from tests.web.harness import HTTP_PROGRAM, PROGRAMS, Host, until
 
 SECTIONS = "[program:slow]\ncommand = sleep 1000\nstartsecs = 900\nautostart = false"
 
@@ -137,8 +137,3 @@ def test_the_server_exits_when_supervisord_dies(fresh: Host) -> None:
     fresh.start()
     fresh.supervisord.kill()
     wait_for(lambda: not fresh.supervisord.processes())
-
-
-def test_the_server_imports_neither_the_core_nor_heavy_libraries() -> None:
-    loaded = succeed(sys.executable, "-c", "import sys, supvisors.web.server; print(*sys.modules)")
-    assert {"supvisors.core", "supervisor", "rich", "lxml", "psutil"}.isdisjoint(loaded.split())

@@ -10,7 +10,6 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-import tomllib
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
@@ -55,12 +54,12 @@ def read_dump(text: str) -> Dump:
         DumpError: the text is not TOML, or a value is missing or has the wrong type.
     """
     try:
-        document = tomllib.loads(text)
+        document = msgspec.toml.decode(text)
         for application in document.get("applications", ()):
             for slot in application.setdefault("slots", []):
                 _restore_names(slot)
         return msgspec.convert(document, Dump)
-    except (tomllib.TOMLDecodeError, msgspec.ValidationError, AttributeError, TypeError) as error:
+    except (msgspec.DecodeError, AttributeError, TypeError) as error:
         raise DumpError(
             f"the dump is invalid: {error}. Hint: read it with the version that wrote it"
         ) from error

@@ -10,7 +10,7 @@ import functools
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from importlib import resources
+from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from lxml import etree
@@ -138,7 +138,7 @@ def _error(file: str, line: int | None, problem: str, hint: str) -> ConfigError:
 
 @functools.cache
 def _schema() -> Any:
-    text = resources.files("supvisors.rules").joinpath(SCHEMA).read_bytes()
+    text = Path(__file__).with_name(SCHEMA).read_bytes()
     return etree.XMLSchema(etree.fromstring(text))
 
 

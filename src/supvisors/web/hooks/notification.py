@@ -7,7 +7,6 @@ media type.
 from __future__ import annotations
 
 import hashlib
-import html
 import json
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
@@ -25,6 +24,10 @@ from supvisors.web.feed.selection import StreamFilter, now_ms
 
 #: The number of notifications that a rate limit summary quotes.
 QUOTED_MAX: Final = 10
+#: The replacements of `html.escape`, whose module takes 0.5 MiB.
+_ENTITIES: Final = str.maketrans(
+    {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#x27;"}
+)
 
 
 class Notification(msgspec.Struct, frozen=True):
@@ -141,7 +144,7 @@ def render(
 def _escape(value: str, media_type: str) -> str:
     if "json" in media_type:
         return json.dumps(value, ensure_ascii=False)[1:-1]
-    return html.escape(value) if media_type.endswith(("xml", "html")) else value
+    return value.translate(_ENTITIES) if media_type.endswith(("xml", "html")) else value
 
 
 def _form_field(template: str, variables: Mapping[str, str]) -> str:

@@ -9,12 +9,10 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from types import SimpleNamespace
 from typing import Any, Final
 
 import msgspec
-from prometheus_client import ProcessCollector, generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
-from prometheus_client.registry import Collector
 from starlette.requests import Request
 from starlette.types import ASGIApp
 
@@ -136,24 +134,20 @@ METRICS: Final = {
 Sample = tuple[str, float, *tuple[str, ...]]
 
 
-class _Scrape(Collector):
-    def __init__(self, samples: Iterable[Sample]) -> None:
-        self._samples = samples
-
-    def collect(self) -> Iterator[Metric]:
-        families: dict[str, Any] = {}
-        for name, (labels, text) in METRICS.items():
-            kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
-            families[name] = kind(f"supvisors_{name}", text, labels=labels.split())
-        for name, value, *values in self._samples:
-            families[name].add_metric(values, value)
-        yield from families.values()
-        yield from ProcessCollector(registry=None).collect()
-
-
 def exposition(samples: Iterable[Sample]) -> bytes:
     """Return samples in Prometheus's text format, plus this process's CPU and memory metrics."""
-    return generate_latest(_Scrape(samples))
+    # Imported here to save memory on hosts that are not scraped. A failure affects only one scrape.
+    from prometheus_client import ProcessCollector, generate_latest
+    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+
+    families: dict[str, Any] = {}
+    for name, (labels, text) in METRICS.items():
+        kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
+        families[name] = kind(f"supvisors_{name}", text, labels=labels.split())
+    for name, value, *values in samples:
+        families[name].add_metric(values, value)
+    collector = SimpleNamespace(collect=families.values)
+    return generate_latest(collector) + generate_latest(ProcessCollector(registry=None))
 
 
 def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sample]:
