@@ -16,6 +16,7 @@
 #   setup.sh notify  systemd-notify, for the tests of health checks
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
 #   setup.sh redis Debian's Redis server, to test readiness checks with a real database
+#   setup.sh failover  Pacemaker, keepalived and Nomad (needs micromamba), for `make bench-failover`
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
 #   setup.sh supervisor   Supervisor 4.2.5 in build/peers, for one test of `make test-all`
@@ -56,6 +57,42 @@ debian() {
         flock 9 && update_apt &&
             apt-get install -qq -y --no-install-recommends "$@" </dev/null >/dev/null
     ) 9>$APT_LOCK
+}
+
+POLICY=/usr/sbin/policy-rc.d
+
+service_files() {
+    find /etc/init.d /lib/systemd/system/ -maxdepth 1 -type f 2>/dev/null || true
+}
+
+# Disables the services that are not in $known_services, and restores the administrator's policy.
+restore_services() {
+    for file in $(service_files | grep -vxF "$known_services"); do
+        case $file in
+        /etc/init.d/*) update-rc.d "${file##*/}" disable ;;
+        *) DPKG_MAINTSCRIPT_PACKAGE=setup deb-systemd-helper disable "${file##*/}" ;;
+        esac || say "could not disable $file; disable it before the next boot"
+    done
+    rm -f $POLICY
+    [ ! -e $POLICY.before-setup ] || mv $POLICY.before-setup $POLICY
+}
+
+# debian_without_services PACKAGE...: like debian, but their services start neither now nor at boot.
+debian_without_services() (
+    [ "$(id -u)" -eq 0 ] || exit 1
+    [ ! -e $POLICY.before-setup ] || fail "an earlier run was killed: move $POLICY.before-setup to $POLICY"
+    known_services=$(service_files)
+    [ ! -e $POLICY ] || mv $POLICY $POLICY.before-setup || exit 1
+    trap restore_services EXIT
+    trap 'exit 1' HUP INT TERM
+    printf '#!/bin/sh\nexit 101\n' >$POLICY && chmod 755 $POLICY && debian "$@"
+)
+
+# missing PACKAGE...: prints those that are not installed.
+missing() {
+    for package; do
+        [ "$(dpkg-query -Wf '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || printf '%s ' "$package"
+    done
 }
 
 # ensure PROGRAM PACKAGE: installs the package if the program is missing, or says how to.
@@ -255,7 +292,17 @@ redis)
     unpack redis usr/bin/redis-server redis-server redis-tools libatomic1 libjemalloc2 liblzf1 ||
         say "could not download the Debian packages of Redis"
     ;;
+failover)
+    packages=$(missing pacemaker pacemaker-cli-utils corosync crmsh resource-agents keepalived \
+        iproute2 nftables curl python3)
+    # shellcheck disable=SC2086
+    [ -z "$packages" ] || debian_without_services $packages ||
+        fail "could not install ${packages% }: run this as root on Debian"
+    [ -x $PEERS/nomad/bin/nomad ] ||
+        micromamba create --quiet --yes --prefix "$PWD/$PEERS/nomad" --override-channels -c conda-forge nomad ||
+        fail "could not install Nomad: install micromamba, or put Nomad at $PEERS/nomad/bin/nomad"
+    ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | top | notify | nats | redis | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | top | notify | nats | redis | failover | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

@@ -1,0 +1,1 @@
+"""Compares the failover of Supvisors, Pacemaker, Nomad and keepalived: `make bench-failover`."""

@@ -1,0 +1,1 @@
+"""The configuration and operation of each cluster manager."""
