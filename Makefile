@@ -22,7 +22,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench thousand dist lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -156,8 +156,12 @@ model:  ## model-check the replication of the assignment table (needs spin and a
 
 ##@ Benchmarks, releases and maintenance:
 
-bench: $(DEV)  ## run the benchmarks that the documentation quotes
+bench: $(DEV)  ## measure event latency, idle cost, health checks and the log viewer (eight minutes)
 	$(BIN)/python bench/run.py $(ARGS)
+
+bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare failovers (needs root; ten minutes)
+	@sh $(SETUP) failover
+	@$(BIN)/python -m bench.failover $(ARGS)
 
 thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers, and a star of 300 (fifteen minutes)
 	$(BIN)/python bench/thousand.py $(ARGS)

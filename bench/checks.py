@@ -52,7 +52,7 @@ startsecs = 0
 stdout_logfile = NONE
 redirect_stderr = true
 [program:child]
-command = {python} -I -S {script} %(here)s/exits 0.15
+command = {python} -I -S {script} %(here)s/exits 0.05
 autostart = false
 autorestart = true
 startsecs = 0
@@ -84,7 +84,7 @@ def report(score: Scorecard, directory: Path, samples: int, starts: int) -> None
         _report_cost(score, stack, directory, samples)
     for limit in ("1GB", "100MB"):
         with ExitStack() as stack:
-            _report_limits(score, stack, directory, limit, max(LIVENESS_PERIOD_S, samples // 20))
+            _report_limits(score, stack, directory, limit, max(LIVENESS_PERIOD_S, samples // 50))
     with ExitStack() as stack:
         _report_delay(score, stack, directory, starts)
 
@@ -142,7 +142,7 @@ def _report_cost(score: Scorecard, stack: ExitStack, directory: Path, samples: i
     wait_for(lambda: len(accepted_ns) >= CHECK_COUNT, "the checks run")
 
     agents = {name: host.agent_pid() for name, (host, _) in hosts.items()}
-    seconds = max(LIVENESS_PERIOD_S, samples // 20)
+    seconds = max(LIVENESS_PERIOD_S, samples // 50)
     before_ns = {name: cpu_ns(pid) for name, pid in agents.items()}
     accepted_ns.clear()
     wait_until(seconds)
@@ -215,7 +215,7 @@ def _report_delay(score: Scorecard, stack: ExitStack, directory: Path, starts: i
     median_ms, _, longest_ms = percentiles_ms(delays_ns)
     print(
         f"From an open port to STARTING of the next program, with a period of {READINESS_PERIOD_S} "
-        f"s ({starts} starts): median {median_ms} ms, maximum {longest_ms} ms"
+        f"s ({starts} starts): median {median_ms} ms, maximum {longest_ms} ms\n"
     )
     score.check(DELAY, longest_ms)
 

@@ -51,9 +51,9 @@ def report(directory: Path, samples: int) -> None:
     """Measure all cases at once, each with Supvisors and with a stock listener.
 
     The stock listener receives an exit at least a second late, so each sample takes three times as
-    long. It therefore collects only a fifth of the samples, which is enough for a median.
+    long. It therefore collects only a third of the samples, which is enough for a median.
     """
-    stock_samples = max(20, samples // 5)
+    stock_samples = max(5, samples // 3)
     print(
         f"Latency in ms ({samples} samples, {stock_samples} of the stock listener): "
         "median, 99th percentile, maximum\n"

@@ -92,11 +92,11 @@ class ResponseCount:
 
 
 @contextmanager
-def polling(host: LiveHost, count: int, method: str = METHOD) -> Iterator[ResponseCount]:
+def polling(host: LiveHost, count: int) -> Iterator[ResponseCount]:
     """Poll a host continuously over `count` connections."""
     path = f"{host.directory}/supervisor.sock"
     caller = subprocess.Popen(
-        [sys.executable, "-m", "tests.live.pollers", path, method, str(count)],
+        [sys.executable, "-m", "tests.live.pollers", path, METHOD, str(count)],
         cwd=Path(__file__).parents[2],
         stdout=subprocess.PIPE,
         text=True,

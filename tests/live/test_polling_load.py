@@ -1,6 +1,6 @@
 """Clients that poll continuously delay neither events nor each other for long.
 
-`bench/commands.py` measures the actual figures. The limit here also holds on a busy machine.
+The limit also holds on a busy machine.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""The web UI of a large cluster: virtual scrolling, filters, and stability during updates.
-
-Timings are measured in `bench/`.
-"""
+"""The web UI of a large cluster: virtual scrolling, filters, and stability during updates."""
 
 from __future__ import annotations
 
