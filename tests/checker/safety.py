@@ -53,7 +53,7 @@ def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report)
     attempts = 0
     pauses_s: dict[str, float] = {}  # after each failure since the last attempt, by host
     for previous, run in pairwise(slot.runs):
-        is_retry = previous.has_failed and causes.is_retry(run)
+        is_retry = previous.has_failed and causes.is_retry(run) and not _is_reset(slot, previous)
         if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
             attempts = 0
             pauses_s.clear()
@@ -74,6 +74,15 @@ def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report)
             detail = f"{run} is restart {attempts}, after a failure at {previous.end_s:.2f} s"
             violation = Violation(Property.CAUSE, kind, run.start_s, detail)
             report.add(violation, partition(cluster, run.start_s, run.host))
+
+
+def _is_reset(slot: Slot, run: Run) -> bool:
+    """Return whether a start command has reset the back-off while a run was failing to start."""
+    return run.ending is Ending.START_FAILED and any(
+        command.action in (Action.START, Action.START_APPLICATION)
+        and run.start_s < command.issued_s < run.end_s
+        for command in slot.commands
+    )
 
 
 def _check_fences(cluster: Cluster, report: Report) -> None:
