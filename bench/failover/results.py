@@ -123,4 +123,4 @@ def _cell(values: list[float]) -> str:
 
 
 def _number(value: float) -> str:
-    return "∞" if value == math.inf else f"{round(value, 2 if value < 10 else 1):g}"
+    return "∞" if value == math.inf else f"{round(value, 2 if value < 10 else 1):zg}"
