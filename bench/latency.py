@@ -1,9 +1,8 @@
-"""Measures the latency from a child's exit, or from the end of `startsecs`, to a client."""
+"""Measures the latency from a child's exit to a client."""
 
 from __future__ import annotations
 
 import bisect
-import json
 import sys
 import time
 from collections.abc import Callable
@@ -29,8 +28,8 @@ os.write(fd, f"{time.monotonic_ns()}\\n".encode())
 os._exit(0)
 """
 
-#: For each case, the run time of the child and its `startsecs`, in seconds.
-CASES = {"1/s": (0.95, 0), "5/s": (0.15, 0), "RUNNING": (1.2, 1)}
+#: For each case, the run time of the child in seconds.
+CASES = {"1/s": 0.95, "5/s": 0.15}
 
 
 class Callback(SupvisorsEventInterface):
@@ -66,25 +65,22 @@ def report(directory: Path, samples: int) -> None:
         for case, (ours, callback, stock) in pairs.items():
             _wait(callback.events_seen.copy, samples)
             _wait(partial(listener_events, stock), stock_samples)
-            state = "RUNNING" if case == "RUNNING" else "EXITED"
-            a = percentiles_ms(_delays(ours, callback.events_seen, case, samples))
-            b = percentiles_ms(_delays(stock, listener_events(stock), case, stock_samples))
-            label = "startsecs → RUNNING" if state == "RUNNING" else f"exit → EXITED, {case}"
-            row(label, a, b, round(a[0] / b[0], 3))
+            a = percentiles_ms(_delays(ours, callback.events_seen, samples))
+            b = percentiles_ms(_delays(stock, listener_events(stock), stock_samples))
+            row(f"exit → EXITED, {case}", a, b, round(a[0] / b[0], 3))
     print()
 
 
 def _start(
     stack: ExitStack, context: Any, directory: Path, case: str
 ) -> tuple[LiveHost, Callback, LiveHost]:
-    run_s, startsecs = CASES[case]
     name = case.replace("/", "")
     script = directory / f"child-{name}.py"
     script.write_text(CHILD)
     program = (
         "[program:child]\nautorestart = true\nstdout_logfile = NONE\nstderr_logfile = NONE\n"
-        f"startsecs = {startsecs}\n"
-        f"command = {sys.executable} -I -S {script} %(here)s/exits {run_s}\n"
+        "startsecs = 0\n"
+        f"command = {sys.executable} -I -S {script} %(here)s/exits {CASES[case]}\n"
     )
     ours = supvisors_host(directory / f"ours-{name}", program)
     stock = stock_host(directory / f"stock-{name}", program)
@@ -106,19 +102,13 @@ def _samples(events_seen: TimedEvents, state: str) -> list[int]:
     return [at for at, event_state, name in events_seen if event_state == state and name == "child"]
 
 
-def _delays(host: LiveHost, events_seen: TimedEvents, case: str, samples: int) -> list[int]:
+def _delays(host: LiveHost, events_seen: TimedEvents, samples: int) -> list[int]:
     """Return the latencies in ns of the last `samples` changes.
 
     A child is restarted only after its exit was published, so each event belongs to the latest
     cause before it. A client that connected late misses the first events.
     """
-    if case == "RUNNING":  # measured from the STARTING event that the same client received
-        causes = _samples(events_seen, "STARTING")
-        effects = _samples(events_seen, "RUNNING")
-        due_ns = 1_000_000_000
-    else:
-        causes = [int(json.loads(line)) for line in (host.directory / "exits").open()]
-        effects = _samples(events_seen, "EXITED")
-        due_ns = 0
+    causes = list(map(int, (host.directory / "exits").read_text().split()))
+    effects = _samples(events_seen, "EXITED")
     newest = [(bisect.bisect_right(causes, at), at) for at in effects]
-    return [at - causes[index - 1] - due_ns for index, at in newest if index][-samples:]
+    return [at - causes[index - 1] for index, at in newest if index][-samples:]

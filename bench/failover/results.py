@@ -41,11 +41,11 @@ class Measure(StrEnum):
 
 POWER_CUTS = (Measure.POWER_FOLLOWER, Measure.POWER_MASTER)
 MEMORY = (Measure.MEMORY, Measure.SHARED_MEMORY)
-FALSE_STARTS = (Measure.FAILOVERS, Measure.RESTARTS)
+FALSE_ALARMS = (Measure.FAILOVERS, Measure.RESTARTS, Measure.NEW_MASTER)
 TABLES = (
     (*POWER_CUTS, Measure.SHUTDOWN, Measure.PARTITION, Measure.OVERLAP, Measure.ADDRESS),
     (Measure.CRASH, Measure.HANG, Measure.COLD, Measure.PAUSE, Measure.CPU, *MEMORY),
-    (Measure.DURATION, *FALSE_STARTS, Measure.NEW_MASTER, Measure.SILENCE, Measure.BATCHES),
+    (Measure.DURATION, *FALSE_ALARMS, Measure.SILENCE, Measure.BATCHES),
 )
 #: Each goal has a cluster of ours, a peer, the measures, and the highest ratio of the medians.
 RATIOS = (
@@ -99,7 +99,7 @@ def _goals(samples: Samples) -> Iterator[tuple[Goal, float]]:
         system, *variants = cluster.split("-")
         if system != "supvisors":
             continue
-        if measure in FALSE_STARTS or (measure is Measure.OVERLAP and "fenced" in variants):
+        if measure in FALSE_ALARMS or (measure is Measure.OVERLAP and "fenced" in variants):
             yield Goal(name, 0), max(values)
         elif measure in POWER_CUTS and variants == ["fenced", "fast"]:
             yield Goal(name, FENCED_OUTAGE_S), medians[cluster, measure]

@@ -26,6 +26,7 @@ from bench.goals import Scorecard
         (Measure.ADDRESS, {"supvisors-ip": [0.1, 0.1, 0.31]}, 1),
         (Measure.FAILOVERS, {"supvisors-fast-busy": [0], "nomad-fast-busy": [1]}, 0),
         (Measure.RESTARTS, {"supvisors-fenced-fast-loss": [1]}, 1),
+        (Measure.NEW_MASTER, {"supvisors-fast-starts": [1]}, 1),
         (Measure.MEMORY, {"supvisors": [65], "nomad": [64]}, 1),
     ],
 )

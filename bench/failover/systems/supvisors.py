@@ -24,7 +24,6 @@ file = /run/supervisor.sock
 logfile = /var/log/supervisord.log
 pidfile = /run/supervisord.pid
 childlogdir = /var/log
-minfds = 4096
 [rpcinterface:supervisor]
 supervisor.rpcinterface_factory = supervisor.rpcinterface:make_main_rpcinterface
 [supervisorctl]
@@ -44,6 +43,7 @@ BATCH = """
 command = sleep infinity
 process_name = p%(process_num)d
 numprocs = 200
+redirect_stderr = true
 autostart = false
 """
 
