@@ -148,7 +148,8 @@ FINDINGS = {
     OURS: (
         "fault",
         ": [rpcinterface:supvisors]: this section is missing, so supervisord does not load "
-        f"Supvisors. Add two lines: [rpcinterface:supvisors] and {FACTORY}.",
+        "Supvisors. Run 'supvisors init' or 'supvisors cluster join', or add two lines: "
+        f"[rpcinterface:supvisors] and {FACTORY}.",
     ),
     f"{SUPERVISORD}{RPC}": (
         "fault",

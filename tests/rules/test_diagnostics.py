@@ -134,6 +134,14 @@ INVALID_RULES = {
         f"4: {PROGRAM}, starting_strategy = 'CONFIG': this element is not allowed here. If you "
         "meant starting_failure_strategy, correct the spelling."
     ],
+    in_program("<failover>spread</failover>"): [
+        f"4: {PROGRAM}, failover = 'spread': this element is not allowed here. Put it directly "
+        "inside <application>."
+    ],
+    '<root><application name="shop" failover="spread"/></root>': [
+        "1: application shop, failover = 'spread': this attribute is not allowed here. Write it "
+        "as an element: <failover>...</failover>."
+    ],
     in_application("words"): [
         "2: application shop = 'words': text is not allowed between elements. Remove it."
     ],

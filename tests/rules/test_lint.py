@@ -39,8 +39,14 @@ def test_matching_rules_cause_no_warning() -> None:
 MISFITS = {
     '\n<program name="web"/>': [
         "4: application shop, program web: no process of the group shop on this host matches "
-        "this rule. If you meant web_2, correct the spelling. Ignore this if it exists only on "
-        "other hosts."
+        'this rule. To match all its processes, use pattern="^web" instead of name. Ignore this if '
+        "it exists only on other hosts."
+    ],
+    '<program pattern="web"><apart>x</apart></program>': [],
+    '<program name="db"><apart>web_1</apart></program>': [
+        "3: application shop, program db, apart = 'web_1': no other process of the application "
+        "has this value, so it has no effect. Give its partner the same value. Ignore this if it "
+        "exists only on other hosts."
     ],
     '\n<program pattern="queue"/>': [
         "4: application shop, program pattern queue: no process of the group shop on this host "

@@ -70,12 +70,15 @@ def _check_programs(
     managed: ManagedApplication, names: Sequence[str], diagnostics: Diagnostics
 ) -> None:
     applicable = {name: managed.program_of(name) for name in names}
+    apart = [each.rule.apart for each in applicable.values() if each and each.rule.apart]
     for program in managed.programs:
         matching = [name for name in names if program.matches(name)]
         if not matching:
             problem = f"no process of the group {managed.name} on this host matches this rule"
-            hint = name_hint(program.text, names, "processes") + _ELSEWHERE
-            diagnostics.add_warning(program.line, program.path, problem, hint)
+            hint = name_hint(program.text, names, "processes")
+            if any(name.rstrip("0123456789_-") == program.text for name in names):
+                hint = f'To match all its processes, use pattern="^{program.text}" instead of name'
+            diagnostics.add_warning(program.line, program.path, problem, hint + _ELSEWHERE)
         elif program not in applicable.values():
             problem = (
                 "this rule is never used, because every matching process on this host has a more "
@@ -86,6 +89,11 @@ def _check_programs(
                 "on other hosts"
             )
             diagnostics.add_warning(program.line, program.path, problem, hint)
+        elif apart.count(program.rule.apart) == 1:
+            problem = "no other process of the application has this value, so it has no effect"
+            hint = "Give its partner the same value" + _ELSEWHERE
+            path = join(program.path, "apart")
+            diagnostics.add_warning(program.lines["apart"], path, problem, hint, program.rule.apart)
 
 
 def _check_indexes(

@@ -240,10 +240,14 @@ class _Reader:
             self.diagnostics.add_error(element.line, path, problem, row.hint, element.text)
             return None
 
-    def _check_attributes(self, element: Element, path: str, attributes: Sequence[str]) -> None:
+    def _check_attributes(
+        self, element: Element, path: str, attributes: Sequence[str], children: Sequence[str] = ()
+    ) -> None:
         for name, value in element.attributes.items():
             if name not in attributes:
                 hint = _misplaced_hint(name, attributes, "attributes")
+                if name in children:
+                    hint = f"Write it as an element: <{name}>...</{name}>"
                 own = join(path or element.tag, name)
                 problem = "this attribute is not allowed here"
                 self.diagnostics.add_error(element.line, own, problem, hint, _shown(name, value))
@@ -252,12 +256,14 @@ class _Reader:
         self, element: Element, path: str, attributes: Sequence[str], children: Sequence[str]
     ) -> None:
         """Report attributes, children and text that are not allowed in an element."""
-        self._check_attributes(element, path, attributes)
+        self._check_attributes(element, path, attributes, children)
         for child in element.children:
             if child.tag not in children:
                 hint = _misplaced_hint(child.tag, children, "elements")
                 if child.tag == "after":
                     hint = "Use <requires> to wait for it, or <start_sequence> for ordering only"
+                elif child.tag == "failover":
+                    hint = "Put it directly inside <application>"
                 problem = "this element is not allowed here"
                 self.diagnostics.add_error(
                     child.line, join(path, child.tag), problem, hint, _shown(child.tag, child.text)

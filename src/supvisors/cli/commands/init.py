@@ -178,7 +178,7 @@ def _new_host(
     host = host or reachable_address()
     if name != setup.reading.identifier and not host_facts().has(host.lower()):
         raise CommandError(
-            f"{host} is neither an IP address nor a name of this host",
+            f"{host} is not one of this host's IP addresses or names",
             f"correct --at, or if the address is right, set identifier = {name} in [supervisord]",
         )
     options = {

@@ -223,7 +223,7 @@ def _own_entry(
         raise CommandError(problem, "choose another name with --name")
     if own.name != setup.reading.identifier and not host_facts().has(own.host.lower()):
         raise CommandError(
-            f"{own.host} is neither an IP address nor a name of this host",
+            f"{own.host} is not one of this host's IP addresses or names",
             f"correct --at, or if the address is right, set identifier = {own.name} in "
             "[supervisord]",
         )

@@ -204,7 +204,8 @@ def _plugin_faults(reading: ParsedConf) -> Iterator[ConfigProblem]:
             "",
             "",
             "this section is missing, so supervisord does not load Supvisors",
-            f"Add two lines: [{RPC_SECTION}] and {FACTORY_LINE}",
+            "Run 'supvisors init' or 'supvisors cluster join', or add two lines: "
+            f"[{RPC_SECTION}] and {FACTORY_LINE}",
             RPC_SECTION,
         )
     elif (value := value_of(reading, RPC_SECTION, FACTORY_OPTION)) != FACTORY:
