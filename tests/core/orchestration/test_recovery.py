@@ -190,3 +190,27 @@ def test_program_on_a_host_that_new_rules_exclude_keeps_running_with_a_warning()
     it.ask_master("restart_process", WEB)
     assert it.run_for(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
     assert not warned(it.core.view(), subject=f"process:{WEB}")
+
+
+def moved_during_first_start(rule: ProcessRule, refused: str) -> ManagedCluster:
+    """Return a cluster in which `shop` has left beta, and its database is still starting."""
+    shop = ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE)
+    rules = {"shop:db": SERVICE, WEB: rule, "batch:report": SERVICE}
+    it = ManagedCluster(rules, {"shop": shop, "batch": ApplicationRule(2)})
+    it.refuses = {refused: "NO_FILE"}
+    it.answers = {"shop:db": (S.STARTING,)}
+    assert "start shop:db at gamma" in it.run_for(2)
+    return it
+
+
+@pytest.mark.parametrize("strategy", ["RESTART_PROCESS", "RESTART_APPLICATION"])
+def test_later_application_waits_for_one_that_starts_in_a_second_home(strategy: str) -> None:
+    rule = replace(SERVICE, running_failure_strategy=RunningFailureStrategy[strategy])
+    it = moved_during_first_start(rule, f"{WEB} at beta")
+    assert not it.where("batch:report")
+    it.report_states("shop:db", "gamma", S.RUNNING)
+    assert it.run_for(1) == ["start batch:report at beta"]
+
+
+def test_later_application_does_not_wait_for_one_that_has_failed_in_every_home() -> None:
+    assert moved_during_first_start(SERVICE, WEB).where("batch:report")

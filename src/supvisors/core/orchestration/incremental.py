@@ -632,7 +632,12 @@ class Reconciler:
             return None
         if self._slots.ending is not None or status.cause.kind is CauseKind.STOP_ALL:
             return _STOPPING, *self.requirements.index.stop_order(application.record.name)
-        if status.cause.kind in AUTOMATIC_STARTS and rule.start_sequence > 0:
+        # A start continues in the next home, until a required program has failed in all of them.
+        is_continued = status.cause.kind is CauseKind.HOME_FAILED and not any(
+            each.slot.rule.required and each.status.reason in (Reason.BACK_OFF, Reason.RETRYING)
+            for each in self.samples(application.record.name)
+        )
+        if (status.cause.kind in AUTOMATIC_STARTS or is_continued) and rule.start_sequence > 0:
             return _STARTING, rule.start_sequence, 0
         return (_MOVING, 0, 0) if status.cause.kind in EVACUATIONS else None
 
