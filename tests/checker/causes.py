@@ -199,7 +199,9 @@ class Causes:
                 case Action.SCALE if _may_release(slot, command):
                     # It changes the order of a start that is due, but requests none by itself.
                     is_wanted = any(w.issued_s <= named.known_s for w in slot.stopped.clears)
-                    yield replace(named, after=_UNFINISHED | {None} if is_wanted else _UNFINISHED)
+                    is_raised = slot.surplus.possibly_set(named.at_s, named.known_s)
+                    ends = _UNFINISHED if is_raised else frozenset({Ending.STOPPED_BY_AGENT})
+                    yield replace(named, after=ends | {None} if is_wanted else ends)
                 case Action.ENABLE:
                     yield replace(named, after=_UNFINISHED)
                 case Action.START_APPLICATION | Action.RESTART_APPLICATION:

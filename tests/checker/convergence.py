@@ -212,8 +212,7 @@ def _can_start(cluster: Cluster, slot: Slot, at_s: float) -> bool:
 
 def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a required slot certainly blocks nothing at a time."""
-    is_surplus = (write := slot.surplus.certainly_set(at_s)) and write.exemption is None
-    if is_surplus and not stops_application(slot):  # scaling does not end a halt
+    if slot.is_surplus(at_s) and not stops_application(slot):  # scaling does not end a halt
         return True
     if alive := slot.alive(at_s):
         return all(slot.rule.readiness is None or run.passed_s <= at_s for run in alive)

@@ -7,7 +7,16 @@ from typing import Final
 from supvisors.domain.model import ProcessRule
 from tests.checker.causes import Causes, Kind
 from tests.checker.failures import may_restart
-from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run
+from tests.checker.history import (
+    NEVER,
+    Action,
+    Command,
+    Ending,
+    FaultKind,
+    Origin,
+    Run,
+    application_of,
+)
 from tests.checker.report import Property, Report, Violation
 from tests.checker.safety import agent_starts, partition
 from tests.checker.slots import Cluster, Slot, ready_s
@@ -33,7 +42,20 @@ def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
 
 def has_requirements_met(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether all entries of a slot are certainly met at a time."""
-    return all(_is_met(cluster, causes, name, at_s) for name in cluster.required_programs(slot))
+    names = set(cluster.required_programs(slot))
+    surplus = {each.program for each in cluster.slots if each.is_surplus(at_s)}
+    counted = {application_of(name) for name in names - surplus if not _is_named(slot, name)}
+    return all(
+        application_of(name) in counted and not _is_named(slot, name)
+        if name in surplus
+        else _is_met(cluster, causes, name, at_s)
+        for name in names
+    )
+
+
+def _is_named(slot: Slot, program: str) -> bool:
+    """Return whether a slot requires a program by its name, and not through its application."""
+    return not {program, program.removeprefix(slot.application)}.isdisjoint(slot.rule.requires)
 
 
 def _is_met(cluster: Cluster, causes: Causes, program: str, at_s: float) -> bool:
@@ -53,9 +75,8 @@ def _is_met(cluster: Cluster, causes: Causes, program: str, at_s: float) -> bool
 def _check_requires(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
     at_s = run.start_s
     for name in cluster.required_programs(slot):
-        is_named = not {name, name.removeprefix(slot.application)}.isdisjoint(slot.rule.requires)
         others = (each for each in cluster.slots if each.program == name)
-        if not is_named and any(each.surplus.possibly_set(at_s) for each in others):
+        if not _is_named(slot, name) and any(each.surplus.possibly_set(at_s) for each in others):
             continue  # an application is met without its surplus processes
         rule = cluster.configuration.programs.get(name, ProcessRule())
         runs = [each for each in cluster.history.runs if each.program == name]

@@ -33,6 +33,8 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
         for other in earlier + _earlier_applications(cluster, slot, found):
             if other not in earlier and _is_being_halted(cluster, causes, other, run.start_s):
                 continue
+            if other not in earlier and _has_no_home_left(cluster, other, run.start_s):
+                continue
             why = _in_progress(cluster, other, found, run.start_s, is_sibling=other in earlier)
             if other in earlier and _is_missing(cluster, other, found, run.start_s):
                 why = why or "had not started"
@@ -51,6 +53,16 @@ def _is_being_halted(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) 
         if run.stopping_s <= at_s + cluster.deadlines.message_s
         for cause in causes.of_stop.get(run, ())
     )
+
+
+def _has_no_home_left(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    """Return whether a colocated application has moved, and a required slot failed everywhere."""
+    for member in cluster.members(slot.application) if cluster.is_colocated(slot) else ():
+        failed = {run.host for run in member.runs if run.has_failed and run.end_s <= at_s}
+        is_exhausted = len(failed) > 1 and failed.issuperset(cluster.new_homes(member, at_s))
+        if member.rule.required and is_exhausted:
+            return True
+    return False
 
 
 def _report_order(cluster: Cluster, run: Run, earlier: Slot, why: str, report: Report) -> None:

@@ -97,6 +97,11 @@ class Slot:
         """Return whether it may be disabled or above the count, at a time or within a period."""
         return any(each.possibly_set(start_s, end_s) for each in (self.disabled, self.surplus))
 
+    def is_surplus(self, at_s: float) -> bool:
+        """Return whether the master has to know that it is above the count."""
+        write = self.surplus.certainly_set(at_s)
+        return write is not None and write.exemption is None
+
     def alive(self, at_s: float) -> list[Run]:
         """Return the runs that are alive at a time."""
         return [run for run in self.runs if run.is_alive(at_s)]
@@ -409,7 +414,7 @@ class Cluster:
         return [
             host
             for host in slots[0].hosts
-            if all((slot.program, host) in installed for slot in slots)
+            if all((slot.program, host) in installed and host in slot.hosts for slot in slots)
             and not self.drained[host].possibly_set(at_s)
             and self._loading(host, at_s, slots) + needed <= LOADING_MAX
         ]

@@ -62,3 +62,15 @@ def test_a_crash_with_shutdown_must_end_the_cluster() -> None:
     history = Builder({DB: rule(1, "SHUTDOWN")})
     history.run(DB, "alpha", 1, 200, Ending.CRASHED)
     assert history.violations() == {"convergence/strategy-ignored"}
+
+
+@pytest.mark.parametrize(("allowed", "is_owed"), [(("alpha",), False), (("alpha", "beta"), True)])
+def test_colocated_service_must_move_only_to_a_host_that_all_rules_allow(
+    allowed: tuple[str, ...], is_owed: bool
+) -> None:
+    history = Builder({DB: rule(), WEB: rule(required=True, addresses=allowed)})
+    with_rule(history, ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE))
+    history.break_down(WEB, "alpha")
+    history.run(DB, "alpha", 1)
+    history.run(WEB, "alpha", 1, 2, Ending.START_FAILED)
+    assert ("availability/down" in history.violations()) is is_owed

@@ -214,6 +214,24 @@ def test_surplus_process_must_stop_and_stay_down_until_the_count_is_raised() -> 
     assert history.violations() == set()
 
 
+def test_scale_that_releases_no_process_does_not_justify_a_restart() -> None:
+    history = Builder({DB: rule(1, "CONTINUE")})
+    for at_s, count in ((50, 0), (100, 1), (300, 1)):
+        history.command(Action.SCALE, at_s, DB)
+        history.history.commands[-1].count = count
+    history.run(DB, "alpha", 1, 52, Ending.STOPPED_BY_AGENT)
+    history.run(DB, "alpha", 101, 200, Ending.CRASHED)
+    history.run(DB, "alpha", 301)
+    assert history.violations() == {"cause/start"}
+
+
+def test_surplus_process_does_not_excuse_a_program_that_requires_its_application() -> None:
+    history = Builder({DB: rule(), "shop:spare": rule(), "front:web": rule(requires=("shop",))})
+    history.command(Action.SCALE, 0.5, "shop:spare")
+    history.run(DB, "alpha", 1)
+    assert "availability/down" in history.violations()
+
+
 def test_disabled_program_keeps_running_but_is_not_started() -> None:
     history = Builder({DB: rule()})
     history.command(Action.DISABLE, 50, DB)

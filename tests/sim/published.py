@@ -29,6 +29,7 @@ from supvisors.domain.model import (
 )
 from supvisors.publisher.held_statuses import HeldStatuses
 from tests.checker.history import NEVER, Action, Ending, Fault, FaultKind, History, application_of
+from tests.checker.slots import Cluster
 from tests.sim.failure_detection import DEAD
 from tests.sim.formulas import formula_values
 from tests.sim.host import Agent, Host
@@ -351,7 +352,7 @@ class PublishedCheck:
                 processes[each].was(*PRESENT_STATES)
                 or (S.UNKNOWN, True) in processes[each].ends
                 or self._completed(name, each)
-                or self._was_scaled_down(f"{name}:{each}")
+                or self._may_be_spare(f"{name}:{each}")
                 for each in required
             )
         if status.major_failure:
@@ -360,9 +361,19 @@ class PublishedCheck:
             is_true = may_be_fine or status.state is not ApplicationState.RUNNING
         return is_true and (may_be_minor or not status.minor_failure)
 
-    def _was_scaled_down(self, namespec: str) -> bool:
+    def _may_be_spare(self, namespec: str) -> bool:
+        """Return whether a process may be above the count, or has not been ready since it was."""
         scales = (each for each in self._history.commands if each.action is Action.SCALE)
-        return any(namespec in each.targets[each.count :] for each in scales)
+        if not any(namespec in each.targets for each in scales):
+            return False
+        now_s = self._scheduler.now_s
+        calm_s = self._calm_s()
+        for slot in Cluster(self._history, now_s).slots:
+            ready = (run for run in slot.runs if slot.ready_s(run) <= calm_s)
+            since_s = max((min(run.stopping_s, run.end_s, calm_s) for run in ready), default=0.0)
+            if slot.program == namespec and slot.surplus.possibly_set(since_s, now_s):
+                return True
+        return False
 
     def _completed(self, application: str, process: str) -> bool:
         """Return whether a program has ever exited as expected. Supervisord forgets that."""
