@@ -96,6 +96,7 @@ def _hold(address: _Address, interface: str) -> None:
                 _change(_RTM_NEWADDR, _CREATE_OR_REPLACE, address, index)
                 with suppress(OSError):  # for example, the queue is full; the next one follows soon
                     _announce(address, index, link)
+                _notify()
                 if select.select([stopped], [], [], _RENEWAL_S)[0]:
                     return
                 _check(address, index)
@@ -105,6 +106,13 @@ def _hold(address: _Address, interface: str) -> None:
         finally:
             if _is_held(address, index):
                 _change(_RTM_DELADDR, 0, address, index)
+
+
+def _notify() -> None:
+    """Reset the sd_notify(3) watchdog, if the rules have one."""
+    if path := os.environ.get("NOTIFY_SOCKET"):
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+            notify.sendto(b"READY=1\nWATCHDOG=1", socket.MSG_DONTWAIT, path)
 
 
 def _check(address: _Address, index: int) -> None:

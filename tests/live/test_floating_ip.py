@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -130,6 +131,17 @@ def test_frozen_program_loses_the_address_and_does_not_take_it_back(host: Host) 
     process.send_signal(signal.SIGCONT)
     assert "expired" in error_of(process)
     assert not host.lifetimes()
+
+
+def test_each_renewal_resets_the_watchdog(host: Host, tmp_path: Path) -> None:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+        notify.bind(str(tmp_path / "n"))
+        notify.settimeout(60)
+        host.spawn("env", f"NOTIFY_SOCKET={tmp_path / 'n'}", PROGRAM, host.floating)
+        for _ in range(2):
+            assert notify.recv(99).split() == [b"READY=1", b"WATCHDOG=1"]
+    for _ in range(2):  # the loss of the socket does not end the program
+        host.wait_announced()
 
 
 def test_program_fails_without_a_carrier(host: Host) -> None:
