@@ -29,10 +29,10 @@ RULE = ProcessRule(
 )
 
 
-def install(it: ManagedCluster, host: str, numprocs: int) -> None:
+def install(it: ManagedCluster, host: str, numprocs: int, first: int = 0) -> None:
     infos = [
         ProcessInfo("shop", name.removeprefix("shop:"), S.STOPPED, index=index, program="w")
-        for index, name in enumerate(NAMES[:numprocs])
+        for index, name in enumerate(NAMES[first : first + numprocs])
     ]
     it.deliver(host, it.taps[host].add("shop", infos))
 
@@ -123,6 +123,18 @@ def test_the_count_applies_to_processes_that_one_host_adds_later() -> None:
     assert it.run_for(2) == []
     scale(it, 5)
     assert running(it) == NAMES[:5]
+
+
+def test_the_count_follows_a_change_of_numprocs_start() -> None:
+    it = shop()
+    for first in (1, 0):
+        succeed(it, "stop_application", "shop")
+        for host in ("beta", "gamma"):
+            it.deliver(host, it.taps[host].remove("shop"))
+            install(it, host, 4, first)
+            it.run_for(1)
+        succeed(it, "start_application", "shop")
+        assert running(it) == NAMES[first : first + 2]
 
 
 def test_a_backup_restores_the_count_unless_it_was_changed_since() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -215,7 +216,14 @@ class Slots:
 
     def scaled(self, scale: Cause) -> Iterator[DesiredState]:
         """Yield the records that apply a `scale` to the processes that it has not reached yet."""
-        for index, name in enumerate(self.processes_of(scale.subject)):
+        names = self.processes_of(scale.subject)
+        indexes = [self.program_of(p)[1] for p in map(self._processes.find, names) if p is not None]
+        if indexes == list(range(len(names))) and any(
+            desired.scale == scale and desired.is_surplus != (index >= scale.count)
+            for index, desired in enumerate(map(self._desired.get, names))
+        ):  # all hosts have a new `numprocs_start`, so the count selects other processes
+            scale = replace(scale, timestamp=scale.timestamp + 1)
+        for index, name in enumerate(names):
             if self._desired.get(name).scale < scale:
                 surplus = scale if index >= scale.count else NO_CAUSE
                 yield DesiredState(name, scale=scale, surplus=surplus)
