@@ -967,6 +967,11 @@ MUTANTS = (
     Mutant(
         "reconcile", "conflict_oldest_copy_is_duplicate", "slot.started_ms.get(run.address, 0)", "0"
     ),
+    Mutant("homes", "conflict_colocated_partial_copy", "sign * len(started_ms)", "0"),
+    Mutant("homes", "conflict_colocated_mixed_ages", "min(filter(None, st", "max(filter(None, st"),
+    Mutant("homes", "colocated_waits_for_self_fence", " or s.reason is Reason.FENCING", ""),
+    Mutant("observe", "replaced_autostart_with_failover", "slot.rule.has_failover", "False"),
+    Mutant("reconcile", "replaced_autostart_with_failover", "replaced if has_moved else ", ""),
     Mutant("reconcile", "conflict_senicide", "copies = copies[:-1]", "pass"),
     Mutant("reconcile", "conflict_infanticide", "copies = copies[1:]", "pass"),
     Mutant(

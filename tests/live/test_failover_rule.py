@@ -144,14 +144,33 @@ def test_named_command_gathers_an_application_that_no_host_runs_completely(
 
 
 @pytest.mark.long("live-long")
-def test_copies_of_another_host_can_be_kept_without_a_restart(hosts: list[LiveHost]) -> None:
+@pytest.mark.parametrize("name", ["shop", "shop:api"])
+def test_copies_of_another_host_can_be_kept_without_a_restart(
+    hosts: list[LiveHost], name: str
+) -> None:
     first, second, _ = hosts
     for host in (first, second):
         set_up(host, first)
     before = wait_running(second)
     apply(first, RULES)
-    cli(first, "conciliate", "--keep", "b", "shop")
+    cli(first, "conciliate", "--keep", "b", name)
     assert (pids(first), pids(second)) == ([], before)
+
+
+@pytest.mark.long("live-long")
+def test_autostarted_copies_of_a_host_that_missed_the_rule_are_stopped(
+    hosts: list[LiveHost],
+) -> None:
+    first, _, late = hosts
+    for host in hosts:
+        set_up(host, first)
+    before, *_ = map(wait_running, hosts)
+    os.kill(late.pid, signal.SIGTERM)
+    late.wait_ended()
+    adopt(first)
+    late.start()
+    late.wait_state("other", "RUNNING")
+    assert pids(wait_home(hosts)) == before
 
 
 def test_check_accepts_autostart_with_failover_and_self_fence(host: LiveHost) -> None:

@@ -232,10 +232,13 @@ def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> 
     targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
     if not targets:
         raise CommandRejectedError("FAILED", rejections.not_in_conflict(named))
-    distribution = context.rules.application(statuses[0].application_name).distribution
-    is_there = [address in each.addresses for each in statuses if each.addresses]
-    if distribution is Distribution.SINGLE_INSTANCE and any(is_there) and not all(is_there):
-        return move_process(context, named, address, wait)  # or the application would be split
+    group = statuses[0].application_name
+    is_together = context.rules.application(group).distribution is Distribution.SINGLE_INSTANCE
+    if is_together and any(address in each.addresses for each in statuses):
+        statuses = lookup.processes(context.view, f"{group}:*")  # or the application would be split
+        if not all(address in each.addresses for each in statuses if each.addresses):
+            return move_process(context, f"{group}:*", address, wait)
+        targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
     lookup.check_master(context.view)
     return _request("keep", wait, names=targets, address=address)
 

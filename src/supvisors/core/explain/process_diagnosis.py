@@ -378,6 +378,7 @@ class ProcessDiagnosis:
         )
         age = format_duration(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
+        is_colocated = self._processes.rules.application(process.group).is_colocated
         warning = Notice(
             "conflict",
             f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
@@ -387,7 +388,8 @@ class ProcessDiagnosis:
             f"INFANTICIDE keeps the oldest copy (on {oldest.name}), which undoes a mistaken start. "
             f"SENICIDE keeps the newest copy (on {newest.name}) and stops the one that ran before. "
             "RESTART stops all copies and starts one. STOP stops all copies. RUNNING_FAILURE stops "
-            "all copies and applies the running_failure_strategy of the rule",
+            "all copies and applies the running_failure_strategy of the rule"
+            + (". Keeping its application together overrides the age" if is_colocated else ""),
         )
         reason = (
             f"its rule allows only one copy. The oldest runs on {oldest.name}, and the newest on "

@@ -563,8 +563,8 @@ def _why_not_home(slot: Slot, loading: int) -> str:
     if slot.home:
         return f"is not the home of its colocated application, which is {', '.join(slot.home)}"
     return (
-        f"cannot take its whole colocated application: it lacks one of the programs, or room "
-        f"for all of them (its loading is {loading} %)"
+        f"cannot take its whole colocated application: it lacks one of the programs, is not in the "
+        f"addresses of one, or lacks room for all of them (its loading is {loading} %)"
     )
 
 

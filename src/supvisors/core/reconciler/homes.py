@@ -44,7 +44,12 @@ from supvisors.core.reconciler.status import (
     own_status,
     relocation_cause,
 )
-from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    Distribution,
+    RunningFailureStrategy,
+    StartingStrategy,
+)
 from supvisors.domain.runs import Phase
 
 #: The reason for each start that is due, by namespec.
@@ -93,6 +98,24 @@ def occupied(cluster: Cluster, application: Application, slots: Sequence[Slot]) 
         return list(places)
     ordered = (place_of(cluster, application, n) for n in (*_addresses(slots), *sorted(hosts)))
     return [place for place in dict.fromkeys(ordered) if place in places]
+
+
+def conflict_order(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome], copy: RunRecord
+) -> tuple[int, int, str]:
+    """Return a sort key for a copy's place. INFANTICIDE keeps the first, and SENICIDE the last.
+
+    Both keep the place with the most programs. Among equals, the oldest duplicate gives the age.
+    """
+    place = place_of(cluster, application, copy.address)
+    started_ms = {
+        outcome.slot.namespec: outcome.slot.started_ms.get(run.address, 0)
+        for outcome in outcomes
+        for run in outcome.slot.live_runs
+        if run.is_active and place_of(cluster, application, run.address) == place
+    }
+    sign = 1 if cluster.conciliation_strategy is ConciliationStrategy.SENICIDE else -1
+    return sign * len(started_ms), min(filter(None, started_ms.values()), default=0), place
 
 
 def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Outcome]) -> str:
@@ -443,7 +466,8 @@ def confine(
     slots = [outcome.slot for outcome in outcomes]
     starts = _due_starts(outcomes)
     live = [outcome for outcome in outcomes if outcome.slot.live_runs]
-    if live and all(outcome.own_status.state in BEING_STOPPED for outcome in live):
+    statuses = (outcome.own_status for outcome in live)
+    if live and all(s.state in BEING_STOPPED or s.reason is Reason.FENCING for s in statuses):
         return [_after_stop(outcome, live[0]) for outcome in outcomes]
     if live:
         home = occupied(cluster, application, slots)[0]

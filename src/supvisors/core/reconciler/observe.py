@@ -272,8 +272,10 @@ def _new_record(
         is_new = application.is_managed or slot.assignment is not None
         generation = (generation or slot.desired.generation) if is_new else 0
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
-    if run.origin is Origin.MASTER and slot.run and not _is_local_duplicate(slot.run, run):
-        record = replace(record, is_replaced=True)  # another master has started this copy
+    by_master = run.origin is Origin.MASTER and slot.run and not _is_local_duplicate(slot.run, run)
+    missed_rule = run.origin is Origin.AUTOSTART and slot.run and slot.rule.has_failover
+    if by_master or missed_rule:  # started by another master, or before its host had the rule
+        record = replace(record, is_replaced=True)
     record = _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
     return _update(cluster, slot, record)
 

@@ -101,7 +101,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
         return Result(application.record, tuple(outcomes))
 
     # Steps 5 and 6: request stops, and assign new runs.
-    outcomes = [_resolve_conflict(cluster, application, outcome) for outcome in outcomes]
+    outcomes = [_resolve_conflict(cluster, application, each, outcomes) for each in outcomes]
     outcomes = _stop_in_order(cluster, application, outcomes)
     outcomes = _stop_outdated(cluster, application, outcomes)
     planned, outcomes = _start(cluster, application, outcomes, occupancy)
@@ -465,12 +465,13 @@ def _request_stop(
     return replace(outcome, slot=slot)
 
 
-def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outcome) -> Outcome:
+def _resolve_conflict(
+    cluster: Cluster, application: Application, outcome: Outcome, outcomes: Sequence[Outcome]
+) -> Outcome:
     """Stop a program's extra copies, as required by a command or the conciliation strategy."""
     slot = outcome.slot
-    if slot.assignment is None or not slot.assignment.others:
-        return outcome
-    if outcome.status.state is State.STOPPING:
+    is_stopping = outcome.status.state is State.STOPPING
+    if slot.assignment is None or not slot.assignment.others or is_stopping:
         return outcome
     for run in slot.assignment.others:
         if (cause := _duplicate_stop_cause(cluster, application, outcome, run)) is not None:
@@ -492,6 +493,8 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
         is_youngest_kept = strategy is ConciliationStrategy.SENICIDE
         strategy = strategy if is_youngest_kept else ConciliationStrategy.INFANTICIDE
     copies.sort(key=lambda run: (slot.started_ms.get(run.address, 0), run.address))
+    if application.rule.is_colocated:
+        copies.sort(key=lambda run: homes.conflict_order(cluster, application, outcomes, run))
     if strategy is ConciliationStrategy.SENICIDE:
         copies = copies[:-1]
     elif strategy is ConciliationStrategy.INFANTICIDE:
@@ -514,13 +517,15 @@ def _stop_replaced_copy(
     if run is None or not replaced:
         return outcome
     cause = Cause(kind=CauseKind.HOST_RECONNECTED, address=replaced[0].address)
-    may_split = application.rule.is_colocated and not run.has_started
-    if may_split and not works_elsewhere(cluster, application, cause.address):
+    is_colocated = application.rule.is_colocated
+    has_moved = is_colocated and works_elsewhere(cluster, application, cause.address)
+    may_split = is_colocated and not run.has_started
+    if may_split and not has_moved:
         return _request_stop(cluster, outcome, [run], cause)
     reported = slot.reported(run)
     is_unhealthy = reported is not None and reported.health is HealthState.UNHEALTHY
     if run in copies and (is_unhealthy or outcome.own_status.state is State.FAILED):
-        return _request_stop(cluster, outcome, [run], cause)
+        return _request_stop(cluster, outcome, replaced if has_moved else [run], cause)
     works = run in copies and run.has_started and not run.awaits_readiness
     if works or run.phase is Phase.COMPLETED:
         return _request_stop(cluster, outcome, replaced, cause)
