@@ -1206,7 +1206,10 @@ MUTANTS = (
         "True",
     ),
     Mutant(
-        "observe", "replaced_copy_of_other_master", "replace(record, is_replaced=True)", "record"
+        "observe",
+        "replaced_copy_of_other_master",
+        "not generation < run.generation < cluster.rules_at",
+        "False",
     ),
     Mutant(
         "observe",

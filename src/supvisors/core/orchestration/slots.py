@@ -144,7 +144,12 @@ class Slots:
         """Return whether the program or replica with this key exists under the current rules."""
         _, namespec, replica = key
         if not self.is_managed(application_of(namespec)):
-            return replica != "" and self._desired.of_slot(namespec, replica, extra).generation > 0
+            # A command for all hosts dates from a former rule, and must not be repeated here.
+            served = found.run.generation if (found := self.assignment(key)) else 0
+            records = (self._desired.get(namespec, replica), *extra)
+            own = max(each.generation for each in records if each.key[1:] == key[1:])
+            latest = self._desired.of_slot(namespec, replica, extra).generation
+            return replica != "" and 0 < latest <= max(own, served)
         if self._processes.program_rule(namespec).single == bool(replica):
             return False
         if self._table.get(key) is not None:

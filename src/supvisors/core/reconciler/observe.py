@@ -275,7 +275,8 @@ def _new_record(
     by_master = run.origin is Origin.MASTER and slot.run and not _is_local_duplicate(slot.run, run)
     missed_rule = run.origin is Origin.AUTOSTART and slot.run and slot.rule.has_failover
     if by_master or missed_rule:  # started by another master, or before its host had the rule
-        record = replace(record, is_replaced=True)
+        # The exception is an operator's start on one host, which earlier rules allowed.
+        record = replace(record, is_replaced=not generation < run.generation < cluster.rules_at)
     record = _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
     return _update(cluster, slot, record)
 
