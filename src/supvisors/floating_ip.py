@@ -121,6 +121,9 @@ def _check(address: _Address, index: int) -> None:
         if each.ip == address and not is_floating:
             cause = f"it is already configured on {socket.if_indextoname(owner)} of this host"
             raise AddressError(cause, "choose an address that no host has permanently or by DHCP")
+        if each.network.num_addresses > 2 and address in (each.network[0], each.network[-1]):
+            cause = f"it is the network or broadcast address of {each.network}"
+            raise AddressError(cause, "choose an unused address between these two")
     (link,) = _netlink(_RTM_GETLINK, 0, struct.pack("4xI8x", index))
     if not struct.unpack_from("8xI", link)[0] & _IFF_RUNNING:
         cause = f"{socket.if_indextoname(index)} is down or has no carrier"

@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
+from ipaddress import ip_network
 from pathlib import Path
 
 import pytest
@@ -167,10 +168,13 @@ def test_address_that_becomes_permanent_is_kept(host: Host) -> None:
 
 
 def test_bad_input_and_missing_capabilities_are_explained(host: Host) -> None:
+    subnet = ip_network(f"{host.stem}0/{host.prefix}")
     for arguments, cause in {
         "192.0.2.500": "not an IP address",
         f"{host.floating}/200": "not an IP address",
         "ff02::1 eth0": "multicast",
+        str(subnet[0]): "network or broadcast",
+        f"{subnet[-1]} eth0": "network or broadcast",
         "198.51.100.7": "subnet of no interface",
         f"{host.floating} eth9": "no interface eth9",
     }.items():
