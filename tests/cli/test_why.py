@@ -206,6 +206,14 @@ def test_why_shows_a_disabled_process_and_its_extra_arguments(
     assert "beta yes, once it is enabled" in result
 
 
+def test_why_shows_that_a_surplus_process_must_be_scaled_up(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with serving(Stub(why={**WHY, "wanted": "surplus"}), tmp_path) as conf:
+        why("web:db", conf=conf)
+    assert "beta yes, once it is scaled up" in lines(capsys.readouterr().out)
+
+
 def test_why_prints_one_row_per_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(why=WHY, get_process_facts=FACTS), tmp_path) as conf:
         why("web:db", conf=conf)

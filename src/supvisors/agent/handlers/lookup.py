@@ -69,6 +69,10 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
         return found
     if members and ":" not in named:
         return members
+    infos = (each.info for each in view.infos if each.info.group == group)
+    if names := sorted({info.namespec for info in infos if info.program == name}):
+        hint = f"use '{group}:*' for its whole group, or choose from {listed(names)}"
+        raise CommandRejectedError("BAD_NAME", f"{named} is a program, not a process. Hint: {hint}")
     if ":" in named and name != "*":
         raise unknown("process", named, map(name_of, view.processes))
     groups = {status.application_name for status in view.processes}

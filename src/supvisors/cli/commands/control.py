@@ -237,7 +237,7 @@ def move(
 @top_level("Control programs", 45)
 def scale(
     name: Annotated[str, typer.Argument(metavar="GROUP:PROGRAM", help="A program with numprocs.")],
-    count: Annotated[int, typer.Argument(metavar="N", help="The count, from 0 to numprocs.")],
+    count: Annotated[str, typer.Argument(metavar="N", help="The count, from 0 to numprocs.")],
     no_wait: NoWaitOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
@@ -247,10 +247,11 @@ def scale(
     The first N processes run and the others stop. None is restarted, and a stopped application
     stays stopped. The count is stored until you change it.
     """
+    if not count.isdecimal():
+        raise typer.BadParameter(f"{count} is not a count. Hint: give the new total without a sign")
     agent = connect(conf)
-    _run(
-        agent, partial(agent.scale, name, count, wait=not no_wait), name.partition(":")[0], as_json
-    )
+    call = partial(agent.scale, name, int(count), wait=not no_wait)
+    _run(agent, call, name.partition(":")[0], as_json)
 
 
 def _run(agent: AgentClient, call: partial[ControlBody], name: str, as_json: bool) -> None:

@@ -103,7 +103,8 @@ def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> No
     for label, text in why_lines(found):
         console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(text)))
     _show_facts(console, facts)
-    may_start = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
+    conditions = {"disabled": "yes, once it is enabled", "surplus": "yes, once it is scaled up"}
+    may_start = conditions.get(found["wanted"], "yes")
     print_table(
         console,
         ("HOST", "CAN IT START THERE?"),
