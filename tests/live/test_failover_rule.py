@@ -82,9 +82,9 @@ def apply(host: LiveHost, rules: str) -> str:
     return cli(host, "rules", "apply", "--yes")
 
 
-def adopt(host: LiveHost) -> None:
+def adopt(host: LiveHost, rules: str = RULES) -> None:
     """Apply the rule, and run the command that the preview names."""
-    (command,) = re.findall(r"several hosts.* run: supvisors (.*)", apply(host, RULES))
+    (command,) = re.findall(r"several hosts.* run: supvisors (.*)", apply(host, rules))
     cli(host, *shlex.split(command))
 
 
@@ -129,6 +129,28 @@ def test_running_group_comes_under_failover_with_two_commands(hosts: list[LiveHo
         host.wait_ready()
     for host in set(hosts) - {wait_home(hosts)}:
         assert_not_autostarted(host)
+
+
+@pytest.mark.long("live-long")
+def test_named_commands_spread_a_running_group_and_an_added_one(hosts: list[LiveHost]) -> None:
+    first, second, _ = hosts
+    for host in hosts:
+        set_up(host, first)
+    before = list(map(wait_running, hosts))
+    infos = second.rpc().supvisors.get_process_info
+    wait_for(lambda: all(len(each["addresses"]) == len(hosts) for each in infos("shop:*")))
+    adopt(second, RULES.replace("together", "spread").replace('name="shop"', 'pattern="shop|new"'))
+    for host, old in zip(hosts, before, strict=True):
+        (kept,) = pids(host)
+        assert kept in old
+
+    program = "[program:new]\ncommand = sleep 1000\nnumprocs = 3\nprocess_name = %(process_num)d\n"
+    for host in hosts:
+        host.conf.write_text(f"{host.conf.read_text()}\n{program}")
+    output = cli(second, "cluster", "update", "--yes", "--healthy-time", "0")
+    (command,) = re.findall(r"run: supvisors (.*)", output)
+    cli(second, *shlex.split(command))
+    assert sorted(each["addresses"] for each in infos("new:*")) == [["a"], ["b"], ["c"]]
 
 
 @pytest.mark.long("live-long")

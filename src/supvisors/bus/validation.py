@@ -205,7 +205,7 @@ def _check_request(request: Request) -> None:
     known = ConciliationStrategy if request.action == "conciliate" else StartingStrategy
     if request.strategy not in {each.value for each in known} | {""}:
         raise InvalidValueError(f"unknown strategy for {request.action}")
-    if request.action in ("move", "keep") and not request.address:
+    if request.action == "move" and not request.address:
         raise InvalidValueError(f"{request.action} without a host")
     if request.keeps_arguments and request.argument:
         raise InvalidValueError("extra arguments that must stay on the sender's host")

@@ -84,7 +84,7 @@ TABLE: Final = [
     Row("start", "shop:db", {"here": True, "address": "beta"}, "--address cannot be combined"),
     Row("restart", "shop:db", {"rolling": 1, "address": "beta"}, "--address cannot be combined"),
     Row("restart", "shop:db", {"rolling": 1, "args": "5"}, "--rolling cannot be combined"),
-    Row("restart", "shop:db", {"rolling": 1, "strategy": "0"}, "--rolling cannot be combined"),
+    Row("restart", "shop:db", {"rolling": 1, "strategy": "LOCAL"}, "--rolling cannot be combined"),
 ]
 # fmt: on
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import product
 
 import pytest
 
@@ -21,6 +22,7 @@ from supvisors.domain.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
 from tests.core.orchestration.test_placement_rules import failure_of
+from tests.core.orchestration.test_scale import succeed
 
 PRIMARY = "shop:primary"
 STANDBY = "shop:standby"
@@ -146,3 +148,46 @@ def test_failover_avoids_every_partner_in_an_application_that_is_evaluated_by_sa
     cluster.run_for(2)
     cluster.lose("d")
     assert cluster.run_for(2) == ["start shop:db_3 at e"]
+
+
+def duplicated(rules: dict[str, ProcessRule]) -> ManagedCluster:
+    """Return a cluster whose hosts all ran these programs before they got their rules."""
+    cluster = ManagedCluster({}, plain=list(rules))
+    for name, host in product(rules, cluster.taps):
+        cluster.report_states(name, host, S.STARTING, S.RUNNING)
+    cluster.apply_rules(FixedRules(rules, {"shop": ApplicationRule(1)}))
+    assert cluster.run_for(1) == []
+    return cluster
+
+
+def test_keep_without_a_host_ends_spread_and_apart_without_a_restart() -> None:
+    worker = replace(SERVICE, expected_loading=30)
+    rules = {f"shop:w{n}": worker for n in range(4)} | {PRIMARY: APART, STANDBY: APART}
+    cluster = duplicated(rules)
+    assert all(each.startswith("stop") for each in succeed(cluster, "keep", *rules))
+    assert sorted(map(cluster.where, rules)) == sorted([("alpha",), ("beta",), ("gamma",)] * 2)
+    assert {cluster.where(PRIMARY), cluster.where(STANDBY)} == {("beta",), ("gamma",)}
+
+
+def test_keep_on_the_machine_of_a_partner_is_rejected() -> None:
+    cluster = duplicated({PRIMARY: APART, STANDBY: APART})
+    for action in ("keep", "move"):
+        both = cluster.ask_master(action, PRIMARY, STANDBY, address="beta")
+        assert "apart" in failure_of(cluster, both)
+    cluster.ask_master("keep", PRIMARY, address="beta")
+    cluster.run_for(1)
+    assert "apart" in failure_of(cluster, cluster.ask_master("keep", STANDBY, address="beta"))
+    succeed(cluster, "keep", STANDBY)
+    assert (cluster.where(PRIMARY), cluster.where(STANDBY)) == (("beta",), ("gamma",))
+
+
+def test_rolling_restart_with_a_strategy_spreads_workers_one_at_a_time() -> None:
+    rules = {f"shop:w{n}": SERVICE for n in range(6)}
+    cluster = ManagedCluster(rules, only=dict.fromkeys(rules, ()), policy=LESS_LOADED)
+    for host in cluster.taps:
+        cluster.update(host, [name.removeprefix("shop:") for name in rules])
+        cluster.run_for(1)
+    assert set(map(cluster.where, rules)) == {("alpha",)}
+    cluster.ask_master("rolling_restart", *rules, strategy="LESS_LOADED")
+    assert [each.split()[0] for each in cluster.run_for(2)] == ["stop", "start"] * 6
+    assert sorted(map(cluster.where, rules)) == sorted([("alpha",), ("beta",), ("gamma",)] * 2)

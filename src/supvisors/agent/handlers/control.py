@@ -135,7 +135,7 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bo
 
 
 def rolling_restart(
-    context: CommandContext, named: str, at_a_time: int, wait: bool
+    context: CommandContext, named: str, at_a_time: int, wait: bool, *, strategy: str | int = ""
 ) -> Deferred[bool]:
     """Restart running processes in batches of `at_a_time`, and abort if one fails."""
     targets = _restartable(context, named)
@@ -144,14 +144,17 @@ def rolling_restart(
             "BAD_ARGUMENTS",
             f"cannot restart {at_a_time} processes at a time: the number must be 1 or more",
         )
-    running = [name for name in targets if _is_present(context, name)]
+    if (chosen := _starting_strategy_name(strategy)) == StartingStrategy.LOCAL:
+        text = "--rolling cannot be combined with the strategy LOCAL. Hint: use 'supvisors move'"
+        raise CommandRejectedError("INCORRECT_PARAMETERS", text)
+    running = tuple(name for name in targets if _is_present(context, name))
     if not running:
         raise CommandRejectedError(
             "NOT_RUNNING",
             f"{named} is not running on any host. Hint: start it with 'supvisors start {named}'",
         )
     _check_start(context)
-    return _request("rolling_restart", wait, names=tuple(running), at_a_time=at_a_time)
+    return _request("rolling_restart", wait, names=running, at_a_time=at_a_time, strategy=chosen)
 
 
 # --- the copy on one host ------------------------------------------------------------------
@@ -228,7 +231,10 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
 def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred[bool]:
     """Keep processes that run on too many hosts on `address`, and stop them everywhere else."""
     statuses = lookup.processes(context.view, named)
-    lookup.check_address(context.addresses, address)
+    if address == "*" and not context.rules.application(statuses[0].application_name).is_colocated:
+        address = ""  # the master chooses a host for each process
+    else:
+        lookup.check_address(context.addresses, address)
     targets = tuple(name for name in _names(statuses) if name in context.view.conflicts)
     if not targets:
         raise CommandRejectedError("FAILED", rejections.not_in_conflict(named))

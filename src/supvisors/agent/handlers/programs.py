@@ -155,10 +155,12 @@ def _restart_request(
     rolling: int,
     wait: bool,
 ) -> Deferred[bool]:
-    _check_exclusive(address=address != "", rolling=rolling != 0, strategy=strategy != "")
+    _check_exclusive(address=address != "", rolling=rolling != 0)
+    _check_exclusive(address=address != "", strategy=strategy != "")
     _check_exclusive(rolling=rolling != 0, args=extra_args != "")
     if rolling:
-        return control.rolling_restart(context, lookup.as_namespec(name), rolling, wait)
+        named = lookup.as_namespec(name)
+        return control.rolling_restart(context, named, rolling, wait, strategy=strategy)
     if address:
         named = _processes(context, name, "--address")
         return control.restart_on_host(context, named, address, extra_args, wait)

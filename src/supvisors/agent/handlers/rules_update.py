@@ -119,12 +119,13 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
 def _keep_command(
     view: ClusterView, new: RuleBook, group: str, conflicts: list[ProcessStatus]
 ) -> str:
-    """Return the shell command that keeps a group's copies on the host that has most of them."""
+    """Return the shell command that keeps one copy of each process, together or spread."""
     statuses = lookup.processes(view, f"{group}:*")
     host = Counter(name for each in statuses for name in each.addresses).most_common(1)[0][0]
+    host = host if new.application(group).is_colocated or len(statuses) == 1 else "*"
     kept = {f"{group}:*" if any(each.process_name == group for each in statuses) else group: host}
-    is_together = new.application(group).distribution is Distribution.SINGLE_INSTANCE
-    if not is_together and any(host not in each.addresses for each in conflicts):
+    is_by_node = new.application(group).distribution is Distribution.SINGLE_NODE
+    if is_by_node and any(host not in each.addresses for each in conflicts):
         kept = {lookup.name_of(each): each.addresses[0] for each in conflicts}
     return "; ".join(f"supvisors conciliate --keep {shlex.join((kept[n], n))}" for n in kept)
 

@@ -114,4 +114,5 @@ def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
     agent = server.connect(conf)
     call = partial(agent.keep_copy, as_namespec(name), host)
     with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
-    print_result("keep_copy", True, f"{name} is now running on {host} only", as_json)
+    where = "with one copy of each process" if host == "*" else f"on {host} only"
+    print_result("keep_copy", True, f"{name} is now running {where}", as_json)

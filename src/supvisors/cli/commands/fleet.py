@@ -7,7 +7,10 @@ responded. The exit status is 1 if a host does not respond.
 from __future__ import annotations
 
 import json
+import shlex
+from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Annotated, Final, TypeVar
 
 import typer
@@ -122,7 +125,19 @@ def update(
             _print_json({**responses.as_json(), "updated": updated, "failed": failed, "left": left})
     if failed:
         raise _update_error(list(failed), left)
+    _suggest_spreading(agent, [] if as_json else list(responses.results.values()))
     return SUCCESS
+
+
+def _suggest_spreading(agent: AgentClient, readings: list[RereadBody]) -> None:
+    """Name the command that spreads a new group, which starts on the first host that adds it."""
+    added = Counter(group for each in readings for group in each["added"])
+    for group in (name for name in added if added[name] > 1):
+        with suppress(CommandError), suppress_broken_pipe():  # the update has succeeded
+            is_spread = agent.get_application_rules(group)["failover"] == "spread"
+            if is_spread and len(agent.get_process_info(f"{group}:*")) > 1:
+                command = f"restart {shlex.quote(group)} --rolling 1 --strategy LESS_LOADED"
+                print(printable(f"to spread {group} over the hosts, run: supvisors {command}"))
 
 
 def _update_error(failed: list[str], left: list[str]) -> CommandError:

@@ -212,7 +212,8 @@ KeepOption = Annotated[
         "--keep",
         metavar="HOST",
         show_default=False,
-        help="Keep the named program's copy on this host, and stop its other copies.",
+        help="Keep the named program's copy on this host, and stop its other copies. "
+        "'*' spreads the copies of an application that is not colocated.",
         autocompletion=complete_address,
     ),
 ]

@@ -302,9 +302,10 @@ class WaitingRequests:
         left = explain.left_running(slot, is_drain=request.action == "drain")
         if left and request.action in (*_RESTARTS, "drain"):
             return left
-        is_named = not request.address or slot.replica or hosts in ("", request.address)
-        if not is_named and (request.action in _MOVES or not _runs_on(outcome, request.address)):
-            return self._elsewhere_problem(outcome, request.address, hosts)
+        host = request.address or (slot.desired.move.address if request.action == "keep" else "")
+        is_named = not host or slot.replica or hosts in ("", host)
+        if not is_named and (request.action in _MOVES or not _runs_on(outcome, host)):
+            return self._elsewhere_problem(outcome, host, hosts)
         if _is_as_requested(wait, outcome) or self._is_surplus_replica(wait, outcome):
             return ""
         if status.state is State.DISABLED:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -23,6 +24,7 @@ from supvisors.core.protocol.records import (
     slot_key,
 )
 from supvisors.core.reconciler import homes
+from supvisors.core.reconciler.apart import Occupancy
 from supvisors.core.reconciler.model import IN_PROGRESS, Application, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.observe import is_moved_away
 from supvisors.core.reconciler.placement import (
@@ -150,7 +152,7 @@ class Requests:
             if refused := rejections.extra_arguments(name, self._desired.allowed(name)):
                 raise RequestRejectedError("FAILED", refused)
         records = list(self._by_action[request.action](request, cause))
-        if arriving := [record.name for record in records if record.move.timestamp]:
+        if cause.address and (arriving := [each.name for each in records if each.move.timestamp]):
             self._check_fit_together(arriving, cause.address)
         self._check_placement(records, cause)
         # In `start --all`, a blocked program must not keep the other applications from starting.
@@ -396,19 +398,39 @@ class Requests:
             yield DesiredState(name, move=cause)
 
     def _keep(self, request: Request, cause: Cause) -> _Records:
-        for process in map(self._find, request.names):
+        """Keep the copies on the request's host. Without one, spread them over their hosts."""
+        cluster = self._slots.cluster(may_act=False)
+        outcomes = self._reconciler.of_application(application_of(request.names[0]))
+        settled = [each.slot for each in outcomes if len(each.slot.live_runs) == 1]
+        occupancy = Occupancy(cluster, settled)
+        kept = Counter(slot.live_runs[0].address for slot in settled)
+        processes = map(self._find, request.names)
+        for process in sorted(processes, key=lambda each: (not each.rule.apart, len(each.awake))):
             name = process.namespec
             if not process.in_conflict:
                 raise RequestRejectedError("FAILED", rejections.not_in_conflict(name))
             hosts = self._active_hosts(process)
-            if cause.address not in hosts:
+            slot = occupancy.apply(self._reconciler.slot(slot_key(name)))
+            allowed = (each for each in hosts if each in slot.candidates)
+            harmless = (None, Obstacle.OVERLOADED)  # the loading still includes the duplicates
+            fitting = [each for each in allowed if obstacle(cluster, slot, each) in harmless]
+            host = cause.address or min(fitting or hosts, key=kept.__getitem__, default="")
+            if host not in hosts:
                 text = (
                     f"{name} has no copy to keep on {cause.address}. Hint: choose one of "
                     f"{', '.join(hosts)}"
                 )
                 raise RequestRejectedError("NOT_RUNNING", text)
-            self._check_host(process, cause.address, starts=False)
-            yield DesiredState(name, move=cause)
+            self._check_host(process, host, starts=False)
+            if partner := slot.partner_on(cluster.node(host)):
+                text = (
+                    f"{name} cannot be kept on {host}, because it must stay apart from {partner}. "
+                    "Hint: keep each of them on another machine, or stop one"
+                )
+                raise RequestRejectedError("FAILED", text)
+            occupancy.add(slot, host)
+            kept[host] += 1
+            yield DesiredState(name, move=replace(cause, address=host))
 
     # --- scopes ----------------------------------------------------------------------------
 
@@ -682,7 +704,7 @@ class Requests:
     def _check_fit_together(self, names: Sequence[str], host: str) -> None:
         """Reject programs that fit on a host one by one, but not all together."""
         new = [p for p in map(self._find, names) if host not in self._active_hosts(p)]
-        _check_apart(new)
+        _check_apart(map(self._find, names))
         needed = sum(process.rule.expected_loading for process in new)
         loading = self._slots.hosts[host].loading
         if len(new) > 1 and loading + needed > LOADING_MAX:
