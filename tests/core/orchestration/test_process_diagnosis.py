@@ -163,17 +163,15 @@ def test_no_warning_for_a_completed_init_job() -> None:
     assert warnings(it) == []
 
 
-def test_warns_about_duplicate_copies_and_lists_the_conciliation_strategies() -> None:
+def test_warns_about_duplicate_copies_and_names_the_oldest() -> None:
     rules = ranks(web=1)
     it = ManagedCluster(rules, policy=Policy(conciliation=ConciliationStrategy.USER))
     it.execute_all()
     it.report_states(WEB, "beta", S.STARTING, S.RUNNING)
     (warning,) = warnings(it)
     assert warning.startswith("shop:web has been running on alpha and beta for 0 s, ")
-    assert "'supvisors conciliate STRATEGY'" in warning
-    assert "INFANTICIDE keeps the oldest copy (on alpha)" in warning
-    assert "SENICIDE keeps the newest copy (on beta)" in warning
-    assert all(f" {name} stops all" in warning for name in ("RESTART", "STOP", "RUNNING_FAILURE"))
+    assert "--keep HOST shop:web' (the oldest copy is on alpha)" in warning
+    assert warning.endswith("'supvisors status --conflicts'")
     it.report_states(WEB, "beta", S.STOPPING, S.STOPPED)
     assert warnings(it) == []
 

@@ -378,18 +378,12 @@ class ProcessDiagnosis:
         )
         age = format_duration(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
-        is_colocated = self._processes.rules.application(process.group).is_colocated
         warning = Notice(
             "conflict",
             f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
             "one copy",
-            "check which copy is in service, then run 'supvisors conciliate --keep HOST "
-            f"{process.namespec}', or 'supvisors conciliate STRATEGY' for all conflicts. "
-            f"INFANTICIDE keeps the oldest copy (on {oldest.name}), which undoes a mistaken start. "
-            f"SENICIDE keeps the newest copy (on {newest.name}) and stops the one that ran before. "
-            "RESTART stops all copies and starts one. STOP stops all copies. RUNNING_FAILURE stops "
-            "all copies and applies the running_failure_strategy of the rule"
-            + (". Keeping its application together overrides the age" if is_colocated else ""),
+            f"run 'supvisors conciliate --keep HOST {process.namespec}' (the oldest copy is on "
+            f"{oldest.name}), or see 'supvisors status --conflicts'",
         )
         reason = (
             f"its rule allows only one copy. The oldest runs on {oldest.name}, and the newest on "
