@@ -86,8 +86,8 @@ def test_bad_input_is_rejected_with_the_fix(hosts: Cluster) -> None:
     api = hosts.by_name["desk"].rpc().supvisors
     api.scale("shop:worker", 2)
     before = pids(hosts)
-    for count in ("+1", "-1"):
-        assert "not a count" in cli(hosts, f"scale shop:worker {count}", status=2)
+    for signed in ("+1", "-1"):
+        assert "not a count" in cli(hosts, f"scale shop:worker {signed}", status=2)
     assert "'shop:*'" in cli(hosts, "restart shop:worker", status=1)
     for name, count, fix in (
         ("shop:worker", 7, "raise numprocs"),
