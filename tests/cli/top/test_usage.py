@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from contextlib import closing
 from typing import Any
 
@@ -33,6 +34,19 @@ def test_only_needed_hosts_are_polled_and_outdated_figures_are_not_shown(
     monkeypatch.setattr(usage, "now_s", lambda: now_s() + usage.SHOWN_AGE_MAX_S + 1)
     assert reader.process("shop:db", "beta", started_s, is_shown=True) is None
     assert reader.process("shop:db", "beta", started_s, is_shown=False) is not None
+
+
+def test_sorting_measures_twenty_hosts_at_a_time() -> None:
+    hosts = [f"host{number}" for number in range(20)]
+    measuring = threading.Barrier(len(hosts))
+
+    class Agent(CommandMethods):
+        def _call(self, _name: str, *params: Any, is_slow: bool = False) -> Any:
+            measuring.wait()
+            return {"cpu_percent": 1.0}
+
+    with closing(usage.UsageReader(Agent)) as reader:
+        wait_for(lambda: None not in [reader.host(h, is_shown=False) for h in hosts], "all figures")
 
 
 def test_a_size_fits_its_column() -> None:

@@ -175,7 +175,12 @@ export function DataTable({ spec, label, keys, scope, empty, isMain }: DataTable
   );
 
   const rows = useRef({ shown: keys, visible: [] as string[] });
-  useMeter(spec.meter, () => rows.current.visible.map(spec.hostsOf), !!sorted?.isMeasured);
+  useMeter(
+    spec.meter,
+    () => rows.current.visible.map(spec.hostsOf),
+    !!sorted?.isMeasured,
+    !!isMain,
+  );
 
   const selection: Selection = useSignal(new Set());
   const anchor = useRef("");

@@ -10,12 +10,15 @@ import { repeat } from "./query";
 /** How often the hosts of the visible rows are polled, and all others while a table is sorted. */
 const VISIBLE_PERIOD_MS = 5000;
 const SWEEP_PERIOD_MS = 30_000;
-/** An older figure is not shown. It still sorts its row, as a sweep can take minutes. */
+/** An older figure is not shown. It still sorts its row, which is polled less often. */
 const SHOWN_AGE_MAX_MS = 20_000;
 /** A row is left without figures if it would raise the number of polled hosts above this. */
 const VISIBLE_HOSTS_MAX = 48;
-/** These allow 20 queries per second at most. */
-const QUERIES_MAX = 4;
+/** These allow about 40 queries per second. A host needs half a second for its measurement. */
+const QUERIES_PER_STEP = 8;
+const MAIN_PENDING_MAX = 24;
+/** Next to a panel, the main view may need most of the requests that one connection allows. */
+const PANEL_PENDING_MAX = 4;
 const STEP_MS = 200;
 
 export interface Usage {
@@ -55,13 +58,13 @@ export class Meter<Value> {
   }
 
   /** Polls those hosts that are due, the longest waiting first, as far as the limit allows. */
-  refresh(names: Iterable<string>, periodMs: number): void {
+  refresh(names: Iterable<string>, periodMs: number, pendingMax: number): void {
     const askedMs = (host: string) => this.readings.get(host)?.askedMs ?? 0;
     const dueMs = serverNowMs() - periodMs;
     [...names]
       .filter((host) => askedMs(host) < dueMs && !this.pending.has(host) && isReachable(host))
       .sort((a, b) => askedMs(a) - askedMs(b))
-      .slice(0, QUERIES_MAX - this.pending.size)
+      .slice(0, Math.max(0, Math.min(QUERIES_PER_STEP, pendingMax - this.pending.size)))
       .forEach((host) => void this.read(host));
   }
 
@@ -93,7 +96,12 @@ export const processMeter = new Meter(async (name) => {
  *
  * `visible` returns the hosts of each visible row. With `sweeps`, all other hosts are polled too.
  */
-export function useMeter(meter: Meter<unknown>, visible: () => string[][], sweeps: boolean): void {
+export function useMeter(
+  meter: Meter<unknown>,
+  visible: () => string[][],
+  sweeps: boolean,
+  isMain: boolean,
+): void {
   const latest = useRef(visible);
   latest.current = visible;
   useEffect(() => {
@@ -105,11 +113,12 @@ export function useMeter(meter: Meter<unknown>, visible: () => string[][], sweep
         if (wanted.size + more.length <= VISIBLE_HOSTS_MAX)
           for (const host of more) wanted.add(host);
       }
-      meter.refresh(wanted, VISIBLE_PERIOD_MS);
-      if (sweeps) meter.refresh(hosts.names.peek(), SWEEP_PERIOD_MS);
+      const pendingMax = isMain ? MAIN_PENDING_MAX : PANEL_PENDING_MAX;
+      meter.refresh(wanted, VISIBLE_PERIOD_MS, pendingMax);
+      if (sweeps) meter.refresh(hosts.names.peek(), SWEEP_PERIOD_MS, pendingMax);
     };
     return repeat(STEP_MS, step, () => {});
-  }, [meter, sweeps]);
+  }, [meter, sweeps, isMain]);
 }
 
 /** Returns the hosts on which some processes run, or only `host` if it is given. */

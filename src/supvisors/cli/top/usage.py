@@ -21,13 +21,13 @@ from supvisors.client.methods import CommandMethods
 #: How often a host is polled for a figure on the screen, and for one that only sorts a row.
 SHOWN_PERIOD_S: Final = 5.0
 SORTED_PERIOD_S: Final = 30.0
-#: An older figure is not shown. It still sorts its row, as polling 1,000 hosts takes minutes.
+#: An older figure is not shown. It still sorts its row, which is polled less often.
 SHOWN_AGE_MAX_S: Final = 20.0
 #: A host is no longer polled if its figures were not needed for this long.
 DEMAND_S: Final = 2.0
-#: These allow 20 queries per second at most.
-THREADS: Final = 4
-PAUSE_S: Final = 0.2
+#: These allow 40 queries per second at most. A host needs up to one step for its measurement.
+THREADS: Final = 20
+STEP_S: Final = 0.5
 
 #: The kind of figures, and a host.
 _Query = tuple[Literal["host", "processes"], str]
@@ -56,7 +56,7 @@ class UsageReader:
         self._needed_s: dict[bool, dict[_Query, float]] = {True: {}, False: {}}
         self._pending: set[_Query] = set()
         self._lock = threading.Lock()
-        self._pollers = [Poller(self._poll) for _ in range(THREADS)]
+        self._pollers = [Poller(self._poll, STEP_S * n / THREADS) for n in range(THREADS)]
 
     def host(self, name: str, *, is_shown: bool) -> HostStatistics | None:
         """Return the last figures of a host, or None if they are unknown."""
@@ -99,7 +99,7 @@ class UsageReader:
     def _poll(self) -> float:
         with self._lock:
             if (query := self._next_query()) is None:
-                return PAUSE_S
+                return STEP_S
             self._pending.add(query)
         kind, host = query
         reading = _Reading(now_s())
@@ -111,4 +111,4 @@ class UsageReader:
                 reading = reading._replace(processes={each["namespec"]: each for each in samples})
         self._readings[query] = reading
         self._pending.discard(query)
-        return PAUSE_S
+        return max(0.0, reading.requested_s + STEP_S - now_s())
