@@ -1,7 +1,7 @@
 """Measures the cost of each step in the master's core, and how it grows with the cluster.
 
     make bench ARGS=scale           a minute
-    make bench ARGS="changes --against ../old"    two minutes
+    make bench ARGS="changes --against ../old"    three minutes
 
 One real core leads among synthetic peers with 30 managed processes each (`tests/core/large.py`).
 All times are CPU times, and include the query for the next deadline.
@@ -10,6 +10,7 @@ All times are CPU times, and include the query for the next deadline.
 from __future__ import annotations
 
 import gc
+import json
 import os
 import statistics
 import subprocess
@@ -17,10 +18,13 @@ import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from bench.goals import Goal, Scorecard
 from bench.table import row
+from supvisors.agent.forked import TIMEOUT_S
 from supvisors.core.protocol.outputs import Output
 from tests.core.large import PROCESSES, LargeCluster
 
@@ -96,21 +100,26 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
 
 
 def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> None:
-    """Measure one change at 10 hosts and at `size` hosts, and the start of all processes."""
+    """Measure one change at 10 hosts and at `size` hosts, and then starts, dry runs and losses."""
     row("CPU time of the master's core", "10 hosts", f"{size:,} hosts")
     row("---", "---", "---")
     few_ms, many_ms = _crash_costs_ms((10, size))
     row("a crash and its restart, ms", f"{few_ms:.2f}", f"{many_ms:.2f}")
     score.check(Goal(f"a crash and its restart at {size:,} hosts, ms", 2 * few_ms), many_ms)
     print()
-    row(f"CPU time to start {size * PROCESSES:,} processes by rules, s", *sources)
+    row(f"CPU time of the master of {size:,} hosts, s (inf: timed out)", *sources)
     row(*["---"] * (1 + len(sources)))
-    for programs in ("same", "own"):
-        times_s = {name: _mass_start_s(source, size, programs) for name, source in sources.items()}
-        row(f"{programs} programs", *(f"{time_s:.1f}" for time_s in times_s.values()))
-        if "before" in times_s:
-            goal = Goal(f"start by rules, {programs} programs, s", times_s["before"])
-            score.check(goal, times_s["now"])
+    for programs in ("same", "own", "spread"):
+        with ThreadPoolExecutor() as pool:
+            results = pool.map(partial(_master_times_s, size, programs), sources.values())
+            times_s = dict(zip(sources, results, strict=True))
+        for step, now_s in times_s["now"].items():
+            name = f"{programs} programs: {step}"
+            row(name, *(f"{each[step]:.2f}" for each in times_s.values()))
+            if step.startswith("what-if"):
+                score.check(Goal(f"{name}, s", TIMEOUT_S), now_s)
+            elif step.startswith("start") and "before" in times_s:
+                score.check(Goal(f"{name}, s", times_s["before"][step]), now_s)
     print()
 
 
@@ -136,8 +145,8 @@ def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
     return [statistics.median(samples_ns) / 1e6 for samples_ns in spent_ns]
 
 
-def _mass_start_s(source: Path, size: int, programs: str) -> float:
+def _master_times_s(size: int, programs: str, source: Path) -> dict[str, float]:
     script = Path(__file__).with_name("mass_start.py")
     command = [sys.executable, "-P", str(script), str(size), programs]
     environment = {**os.environ, "PYTHONPATH": f"{source / 'src'}{os.pathsep}{source}"}
-    return float(subprocess.check_output(command, env=environment))
+    return dict(json.loads(subprocess.check_output(command, env=environment)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 import random
 from contextlib import suppress
 from dataclasses import replace
@@ -11,11 +12,13 @@ import pytest
 
 from supvisors.agent.dump import read_dump
 from supvisors.core import Core, Policy
+from supvisors.core.explain import dry_run
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import Output
+from supvisors.core.reconciler.observe import observe
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
@@ -24,6 +27,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
+from tests.core.large import PROCESSES, LargeCluster
 from tests.core.managed import ManagedCluster
 from tests.sim.faults import storm
 from tests.sim.world import World
@@ -177,3 +181,55 @@ def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None
 
     World(seed, make_core=Curious, plans=storm).run()
     assert any(outcome.commands for outcome in outcomes)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_sampling_of_idle_slots_does_not_change_a_prediction(
+    seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    kinds = list(random_rules(random.Random(seed)).items())[:4]
+    rules = {
+        f"{name}_{copy}": replace(rule, expected_loading=rule.expected_loading // 3)
+        for name, rule in kinds
+        for copy in range(1 if rule.wait_exit else 5)
+    }
+    cluster = ManagedCluster(
+        rules,
+        {"shop": ApplicationRule(0)},
+        peers=PEERS,
+        policy=Policy(StartingStrategy.LESS_LOADED),
+    )
+    cluster.answers["shop:p0_0"] = (
+        ProcessState.STARTING,
+        ProcessState.RUNNING,
+        ProcessState.EXITED,
+    )
+    cluster.ask_master("start_application", "shop")
+    cluster.run_for(2)
+    view, snapshot = cluster.core.view(), cluster.core.snapshot
+    requests = (
+        Request("rolling_restart", tuple(rules), at_a_time=1 + seed % 3),
+        Request("restart_application", ("shop",)),
+        Request("drain", ("beta",)),
+    )
+
+    def predictions() -> list[DryRunOutcome]:
+        return [
+            try_loss(view, snapshot, "beta"),
+            *(try_request(view, snapshot, r) for r in requests),
+        ]
+
+    complete = predictions()
+    assert any(each.commands for each in complete)
+    monkeypatch.setattr(dry_run, "ORDERED_SLOTS_MAX", 0)
+    assert predictions() == complete
+
+
+def test_dry_run_of_a_rolling_restart_does_not_evaluate_every_slot_at_each_step() -> None:
+    core = LargeCluster(20, lambda _name, step: step(), is_same=True, director_count=3).core
+    rolling = Request("rolling_restart", ("app0:p0",), at_a_time=1)
+    with cProfile.Profile() as profile:
+        outcome = try_request(core.view(), core.snapshot, rolling)
+    assert len(outcome.commands) == 2 * 20
+    (evaluations,) = (e.callcount for e in profile.getstats() if e.code is observe.__code__)
+    assert evaluations <= 3 * 20 * PROCESSES

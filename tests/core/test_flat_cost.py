@@ -159,4 +159,4 @@ def test_automatic_start_evaluates_each_process_only_a_few_times(is_one_applicat
     with cProfile.Profile() as profile:
         started = cluster.deploy()
     (evaluations,) = (e.callcount for e in profile.getstats() if e.code is observe.__code__)
-    assert evaluations <= 7 * started
+    assert evaluations <= 5 * started

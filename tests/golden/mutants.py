@@ -639,13 +639,10 @@ MUTANTS = (
         "if host.drain is not None and",
         "if False and",
     ),
+    Mutant("placement", "rolling_restart_full_host", "if not is_counted or", "if True or"),
     Mutant(
-        "placement",
-        "rolling_restart_full_host",
-        "0 if is_counted else slot.rule.expected_loading",
-        "slot.rule.expected_loading",
+        "placement", "placement_most_loaded", "_loading > LOADING_MAX", "_loading >= LOADING_MAX"
     ),
-    Mutant("placement", "placement_most_loaded", "> LOADING_MAX", ">= LOADING_MAX"),
     Mutant("placement", "move", "preferred.append(move.address)", "pass"),
     Mutant("placement", "placement_previous_host", "preferred.append(run.address)", "pass"),
     Mutant("placement", "placement_most_loaded", "application.rule.starting_strategy or ", ""),
@@ -658,7 +655,12 @@ MUTANTS = (
     Mutant("placement", "placement_less_loaded", "(loading, runs) if", "(-loading, runs) if"),
     Mutant("placement", "placement_fewest_runs", "(loading, runs) if", "(loading, 0) if"),
     Mutant("placement", "placement_fewest_runs", "(loading, runs) if", "(runs, loading) if"),
-    Mutant("placement", "placement_fewest_runs_node", "sum(host.runs", "max(host.runs"),
+    Mutant(
+        "placement",
+        "placement_fewest_runs_node",
+        "runs += host.runs",
+        "runs = max(runs, host.runs)",
+    ),
     Mutant("placement", "placement_less_loaded_node", "if strategy in _BY_NODE:", "if False:"),
     Mutant("placement", "placement_most_loaded_node", "(-loading, 0)", "(loading, 0)"),
     Mutant(

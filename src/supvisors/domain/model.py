@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
 
+from supvisors.domain.immutable import immutable
+
 # The plugin needs this type and cannot import this module. Clients import all states from here.
 from supvisors.domain.runs import HealthState as HealthState
 
@@ -213,7 +215,7 @@ BY_LOCAL_COMMAND: Final = "operator: a command of Supervisor, for its host alone
 DEFAULT_TIMING: Final = Timing()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProcessInfo:
     """A supervisord's report on the current state of one of its processes.
 

@@ -10,9 +10,10 @@ The plugin imports this module, so it may depend on the standard library only.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
+
+from supvisors.domain.immutable import immutable
 
 _URL: Final = re.compile(r"(?i)(https?://)(?:[^/?#\s]*@)?([^/?#\s]*)(\S\S+)?")
 
@@ -119,7 +120,7 @@ HOST_FAILURES_MAX: Final = 3
 STABLE_S: Final = 600.0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Run:
     """One run (one execution of a program on one host), as that host reports it.
 
@@ -181,7 +182,7 @@ class Run:
         return ExecutionId(self.incarnation, self.run_id, self.execution)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ExecutionId:
     """Identifies one process of a program, so that a result never applies to its successor."""
 
@@ -190,7 +191,7 @@ class ExecutionId:
     execution: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProgramReport:
     """A host's report on one program, sent even after its group was removed.
 
@@ -206,7 +207,7 @@ class ProgramReport:
     run: Run | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RunCommand:
     """The run that a `start`, `cancel` or `stop` command refers to.
 
@@ -233,7 +234,7 @@ class RunCommand:
     failures: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Instruction:
     """The part of one program's desired state that the plugin needs.
 
@@ -289,7 +290,7 @@ class Instruction:
     surplus_of: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class GroupRule:
     """The name or pattern of an `<application>` element, and whether it has `failover`."""
 
@@ -298,7 +299,7 @@ class GroupRule:
     has_failover: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Instructions:
     """The desired state that an agent passes to its plugin. Each update replaces the last one.
 

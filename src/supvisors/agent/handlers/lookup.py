@@ -5,6 +5,7 @@ The error for an unknown name suggests a similar one, or else lists the valid na
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import TypeVar
@@ -164,7 +165,8 @@ def strategy(kinds: type[_Strategy], what: str, name_or_number: str | int) -> _S
 
 def intent_of(view: ClusterView, kind: str, name: str) -> Intent | None:
     """Return the operator's request (such as a stop or drain) for a process or host, or None."""
-    whole = (each for each in view.intents if not each.address)
+    first = bisect_left(view.intents, (kind, name), key=lambda each: (each.kind, each.name))
+    whole = (each for each in view.intents[first : first + 1] if not each.address)
     return next((each for each in whole if (each.kind, each.name) == (kind, name)), None)
 
 

@@ -34,13 +34,13 @@ def plan_start(
     here: bool,
 ) -> Computation[DryRunBody]:
     """Predict the effect of `start_programs`."""
-    command = programs.start_programs(context, name, strategy, address, extra_args, here, False)
+    command = partial(programs.start_programs, context, name, strategy, address, extra_args, here)
     return _preview(context, command)
 
 
 def plan_stop(context: CommandContext, name: str, address: str) -> Computation[DryRunBody]:
     """Predict the effect of `stop_programs`."""
-    return _preview(context, programs.stop_programs(context, name, address, False))
+    return _preview(context, partial(programs.stop_programs, context, name, address))
 
 
 def plan_start_all(context: CommandContext) -> Computation[DryRunBody]:
@@ -71,8 +71,8 @@ def plan_restart(
     rolling: int,
 ) -> Computation[DryRunBody]:
     """Predict the effect of `restart_programs`."""
-    command = programs.restart_programs(
-        context, name, strategy, address, extra_args, rolling, False
+    command = partial(
+        programs.restart_programs, context, name, strategy, address, extra_args, rolling
     )
     return _preview(context, command)
 
@@ -113,21 +113,21 @@ def plan_drain(context: CommandContext, name: str) -> Computation[DryRunBody]:
 
 def plan_loss(context: CommandContext, name: str) -> Computation[DryRunBody]:
     """Predict the effect of a power failure on a host."""
-    view = context.view
-    lookup.check_address(view.addresses, name)
-    (state,) = (each.state for each in view.addresses if each.address_name == name)
+    lookup.check_address(context.addresses, name)
+    (state,) = (each.state for each in context.addresses if each.address_name == name)
     if state is not AddressState.RUNNING:
         raise CommandRejectedError(
             "FAILED",
             f"{name} is already {state.name}, so its loss cannot be simulated. Hint: see "
             "'supvisors status'",
         )
-    notes = (
-        [f"{name} is the master: failover would begin only after a new master is elected"]
-        if name == view.master
-        else []
-    )
-    return Computation(lambda: _body(context, try_loss(view, context.snapshot, name), *notes))
+
+    def work() -> DryRunBody:
+        note = f"{name} is the master: failover would begin only after a new master is elected"
+        notes = [note] if name == context.view.master else []
+        return _body(context, try_loss(context.view, context.snapshot, name), *notes)
+
+    return Computation(work)
 
 
 def get_dump(context: CommandContext) -> Computation[str]:
@@ -140,8 +140,9 @@ def get_dump(context: CommandContext) -> Computation[str]:
     return Computation(work)
 
 
-def _preview(context: CommandContext, command: Verified) -> Computation[DryRunBody]:
+def _preview(context: CommandContext, make: Callable[[bool], Verified]) -> Computation[DryRunBody]:
     def work() -> DryRunBody:
+        command = make(False)  # this builds the view, which must not delay the agent
         try:
             return _simulate(context, command.request())
         except CommandRejectedError as error:

@@ -51,6 +51,7 @@ class DesiredStates:
     def __init__(self, shared: Shared, table: Table, extra_args: ExtraArgs) -> None:
         self._local = shared.addresses.local.name
         self._processes = shared.processes
+        self._local_address = shared.addresses.local
         self._outbox = shared.outbox
         self._clock = shared.clock
         self._table = table
@@ -112,7 +113,7 @@ class DesiredStates:
             is_started = rule.start_sequence > 0
             records.append(application if is_started else replace(application, start=NO_CAUSE))
         desired = DesiredState(namespec, replica, start=RULES if is_automatic else NO_CAUSE)
-        desired = desired.merge(*records)
+        desired = desired.merge(*records) if records else desired
         if desired.scale.timestamp and not self._processes.rules.is_managed(group):
             return replace(desired, scale=NO_CAUSE, surplus=NO_CAUSE)
         return desired
@@ -239,7 +240,9 @@ class DesiredStates:
         """Record the host to which the master has assigned a program; None if there is none."""
         if location == self.locations.get(namespec):
             return
-        self.affected.add(namespec)
+        process = self._processes.find(namespec)
+        if process is not None and self._local_address in process.infos:
+            self.affected.add(namespec)
         if location is None:
             del self.locations[namespec]
         else:

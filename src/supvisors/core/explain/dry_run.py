@@ -5,14 +5,16 @@ Every start and stop succeeds, and all take equally long.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+import heapq
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core import rejections
 from supvisors.core.orchestration import explain
+from supvisors.core.orchestration.incremental import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.protocol.messages import Request
-from supvisors.core.protocol.records import CauseKind
+from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
     FAILURES,
     IN_PROGRESS,
@@ -24,7 +26,9 @@ from supvisors.core.reconciler.model import (
     HostState,
     Outcome,
     Reason,
+    Result,
     Slot,
+    State,
     Status,
     Unmet,
 )
@@ -32,6 +36,7 @@ from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import entries_of, requirements_of, resolve
 from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.view import ClusterView
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
     FAILED_HEALTH,
     AddressState,
@@ -90,7 +95,7 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
         simulation = _Simulation(cluster, applications)
         return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
     request = replace(request, by=_REQUEST_ID, console=request.console or view.local)
-    simulation = _Simulation(*snapshot(request), request.action)
+    cluster, applications = snapshot(request)
     if request.action == "stop_process":
         return _stop_at_once(view, request)
     if (
@@ -104,6 +109,7 @@ def try_request(view: ClusterView, snapshot: SnapshotSource, request: Request) -
             for name in request.names
         )
         return DryRunOutcome(tuple(commands))
+    simulation = _Simulation(cluster, applications, request.action)
     outcome = simulation.run(lambda status: status.cause.request == _REQUEST_ID)
     left = (_why_skipped(request, slot) for slot in simulation.managed_slots())
     return replace(outcome, problems=(*outcome.problems, *dict.fromkeys(filter(None, left))))
@@ -214,6 +220,48 @@ def _places(action: str, applications: Sequence[Application]) -> dict[str, tuple
     return {name: (-rank, -depth) for name, (rank, depth) in places.items()}
 
 
+class _IdleSlots:
+    """The idle slots of a large application, of which `reconcile()` gets only a sample."""
+
+    def __init__(self) -> None:
+        self._heaps: dict[Hashable, list[tuple[Key, Outcome]]] = {}
+
+    def add(self, outcome: Outcome) -> bool:
+        """Take a slot whose input has not changed, if it is idle; return whether it is."""
+        status = outcome.status
+        is_idle = status.state in (State.READY, State.OUTDATED, State.STOPPED)
+        if not is_idle or status.reason in _OBSTACLES or status.deadline_s:
+            return False
+        heapq.heappush(self._heaps.setdefault(class_of(outcome), []), (outcome.slot.key, outcome))
+        return True
+
+    def reconcile(self, cluster: Cluster, application: Application) -> tuple[Application, Result]:
+        """Return the input and the result of a call that includes all slots that may change."""
+        samples: list[tuple[Key, Outcome]] = []
+        last = []
+        for heap in filter(None, self._heaps.values()):
+            # A rolling restart leaves the last of these alone. If it changes, all others may.
+            count = min(len(heap), heap[0][1].status.cause.at_a_time + 2)
+            samples += (heapq.heappop(heap) for _ in range(count))
+            last += [samples[-1][1]] if heap else []
+        application = _with_slots(application, samples)
+        result = reconcile(cluster, application)
+        if result.record != application.record or any(o not in result.outcomes for o in last):
+            application = self.restore(application)
+            result = reconcile(cluster, application)
+        return application, result
+
+    def restore(self, application: Application) -> Application:
+        """Move all idle slots back into the application."""
+        heaps, self._heaps = self._heaps, {}
+        return _with_slots(application, [each for heap in heaps.values() for each in heap])
+
+
+def _with_slots(application: Application, more: Sequence[tuple[Key, Outcome]]) -> Application:
+    slots = (*application.slots, *(outcome.slot for _, outcome in more))
+    return replace(application, slots=tuple(sorted(slots, key=lambda slot: slot.key)))
+
+
 class _Simulation:
     """An in-memory model of a master and its hosts.
 
@@ -239,6 +287,15 @@ class _Simulation:
         #: Those of them that are in progress for `start --all` or `stop --all`.
         self._in_sequence: set[str] = set()
         self._was_running = self.running()
+        # `resolve` needs all slots of the applications on either side of a `requires`.
+        linked = set(requirements_of(applications).applications)
+        linked.update(a.record.name for a in applications for s in a.slots if s.rule.requires)
+        self._idle = {
+            name: _IdleSlots()
+            for name, each in self._applications.items()
+            if len(each.slots) > ORDERED_SLOTS_MAX
+            if not each.rule.is_colocated and name not in linked
+        }
 
     def managed_slots(self) -> Iterator[Slot]:
         for application in self._applications.values():
@@ -257,6 +314,8 @@ class _Simulation:
             is_affected: returns whether the simulated event has caused a status.
         """
         commands = tuple(self._commands())
+        for name, idle in self._idle.items():
+            self._applications[name] = idle.restore(self._applications[name])
         problems = []
         notes = []
         for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
@@ -309,7 +368,10 @@ class _Simulation:
             earlier = min(ahead, default=earlier)
         moving = next((each for each, moves in self._busy.items() if moves and each != name), "")
         application = replace(application, earlier_application=earlier, moving_application=moving)
-        result = reconcile(self._cluster, application)
+        if idle := self._idle.get(name):
+            application, result = idle.reconcile(self._cluster, application)
+        else:
+            result = reconcile(self._cluster, application)
         self._outcomes[name] = result.outcomes
         causes = {o.status.cause.kind for o in result.outcomes if o.status.state in IN_PROGRESS}
         if causes:
@@ -319,9 +381,13 @@ class _Simulation:
         self._in_sequence.discard(name)
         if CauseKind.START_ALL in causes or CauseKind.STOP_ALL in causes:
             self._in_sequence.add(name)
-        slots = tuple(map(self._execute, application.slots, result.outcomes))
+        slots = []
+        for before, outcome in zip(application.slots, result.outcomes, strict=True):
+            slot = self._execute(before, outcome)
+            if not (idle and slot is before and not slot.rule.apart and idle.add(outcome)):
+                slots.append(slot)
         self._applications[name] = replace(
-            self._applications[name], record=result.record, slots=slots
+            self._applications[name], record=result.record, slots=tuple(slots)
         )
         return [
             PlannedCommand(step, command.action, outcome.slot.namespec, command.run.address)

@@ -8,7 +8,7 @@ The cost of an update does not depend on the size of its application.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from enum import Enum, auto
+from enum import IntEnum, auto
 from typing import Final
 
 from supvisors.core.orchestration import explain
@@ -34,7 +34,7 @@ _RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED
 _UNPROVEN: Final = (Reason.NOT_READY, Reason.RETRYING)
 
 
-class _Mark(Enum):
+class _Mark(IntEnum):
     """A property of a program or replica that affects a published status."""
 
     ORDERED_START = auto()
@@ -75,8 +75,12 @@ class ProgressTracker:
             is_ordered: its cause starts or stops the application as a whole.
         """
         slot = outcome.slot
+        marks = list(_marks(outcome, is_ordered))
+        is_only_due = not slot.replica and marks == [_Mark.ORDERED_START, _Mark.DUE]
+        if is_only_due and marks == list(self._programs.get(slot.namespec, ())):
+            return  # clients see no difference between a queued start and a pending one
         self.forget(slot.namespec, slot.replica)
-        for mark in _marks(outcome, is_ordered):
+        for mark in marks:
             marked = self._programs.setdefault(slot.namespec, {})
             marked.setdefault(mark, {})[slot.replica] = outcome
 

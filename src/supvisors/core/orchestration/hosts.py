@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
@@ -14,6 +13,7 @@ from supvisors.core.reconciler.model import Host, HostState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
 from supvisors.domain.runs import Phase
 

@@ -134,7 +134,7 @@ class Reconciler:
 
     def get(self, key: Key) -> Outcome | None:
         """Return the cached `reconcile()` result for a program or replica, or None."""
-        return self.of_program(key[1]).get(key[2])
+        return self._programs.get(key[1], {}).get(key[2])
 
     def of_program(self, namespec: str) -> Mapping[str, Outcome]:
         """Return the cached `reconcile()` results for a program, by the host of each replica.
@@ -293,9 +293,11 @@ class Reconciler:
         if address is None:
             return
         pending = self._pending.get(name, {})
-        processes = filter(None, (self._processes.find(namespec) for _, namespec, _ in pending))
-        due = (p for p in processes if p.managed and not p.is_alive_at(address))
-        planned = [*(p.rule.expected_loading for p in due), *self._reserved[name].values()]
+        planned = list(self._reserved[name].values())
+        for _, namespec, _ in pending:
+            due = self._processes.find(namespec)
+            if due is not None and due.managed and not due.is_alive_at(address):
+                planned.append(due.rule.expected_loading)
         before = self._hosts.set_load(address, len(pending), planned)
         low, high = sorted((before, self._hosts.get(name).loading))
         for application in self._unplaced if low < high else ():
@@ -454,10 +456,10 @@ class Reconciler:
         moved: Counter[Hashable] = Counter()
         for before, outcome in zip(application.slots, result.outcomes, strict=True):
             key = before.key
-            if self._store(group, key, outcome) and key in sampled:
+            is_sample = key in sampled and not _is_dequeued(group.outcomes[key], outcome)
+            if self._store(group, key, outcome) and is_sample:
                 moved[sampled[key]] += 2
-            if self.may_act:
-                self._write(group, before.assignment, outcome.slot.assignment)
+            self._write(group, before, outcome.slot.assignment)
         self._confirm_standings(name, chain(removed, (slot.key for slot in application.slots)))
         group.sample_sizes = moved
         if moved or group.dirty:
@@ -472,11 +474,13 @@ class Reconciler:
         if application.rule.is_colocated and any(map(_may_need_room, result.outcomes)):
             self._unplaced[application.record.name] = None
 
-    def _write(self, group: _Group, before: Assignment | None, after: Assignment | None) -> None:
+    def _write(self, group: _Group, slot: Slot, after: Assignment | None) -> None:
         """Write a changed assignment to the table, and mark it for re-evaluation if necessary."""
-        if after is not None and after != before:
+        if self.may_act and after is not None and after != slot.assignment:
             self._table.write(after)
-            if not _has_same_active_run(before, after):
+            if slot.assignment is None and not slot.reports:  # a first run has nothing to observe
+                self._enqueue(application_of(slot.namespec))
+            elif not _has_same_active_run(slot.assignment, after):
                 group.dirty[after.key] = None
 
     def _sample(
@@ -536,13 +540,14 @@ class Reconciler:
             self._changed[key] = replace(previous, commands=())
         self._index(key, previous, outcome)
 
-        before = _class_of(previous) if previous is not None else None
-        after = _class_of(outcome) if outcome is not None else None
+        before = class_of(previous) if previous is not None else None
+        after = class_of(outcome) if outcome is not None else None
         if before == after:
             return False
         if before is not None:
-            del group.classes[before][key]
-            if not group.classes[before]:
+            members = group.classes[before]
+            del members[key]
+            if not members:
                 del group.classes[before]
         if after is not None:
             group.classes.setdefault(after, OrderedDict())[key] = None
@@ -670,6 +675,11 @@ def _limit_of(throttled: Outcome) -> tuple[int, str]:
     return pending_reserve(throttled.slot, throttled.status.cause), throttled.status.subject
 
 
+def _is_dequeued(before: Outcome, after: Outcome) -> bool:
+    """Return whether a queued start has begun. The room decides how many more are sampled."""
+    return before.status.reason is Reason.THROTTLED and after.status.state is State.STARTING
+
+
 def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
     """Return whether a small application must be evaluated in full, because of a new command.
 
@@ -710,7 +720,7 @@ def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:
     return (assignment.run, *assignment.others) if assignment is not None else ()
 
 
-def _class_of(outcome: Outcome) -> Hashable:
+def class_of(outcome: Outcome) -> Hashable:
     """Return a program's equivalence class, as a hashable key.
 
     Programs with equal keys have the same effect on the other programs of their application.

@@ -7,7 +7,7 @@ time carries it in a field whose name includes the unit.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Literal
 
 from supvisors.core.protocol.messages import (
@@ -37,12 +37,13 @@ from supvisors.core.protocol.records import (
     Machine,
     RulesRecord,
 )
+from supvisors.domain.immutable import immutable
 from supvisors.domain.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ProgramReport
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Started:
     """The agent is ready to publish. This is always the first input, and carries the saved state.
 
@@ -74,12 +75,12 @@ class Started:
     missing_hosts: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Wake:
     """A timer input: the time at which the core asked to be called again has been reached."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LocalTick:
     """The agent's own timer has fired, which happens once per tick period.
 
@@ -98,7 +99,7 @@ class LocalTick:
     machine: Machine | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProcessListLoaded:
     """A snapshot of all processes of a host has been loaded from its supervisord.
 
@@ -125,7 +126,7 @@ class ProcessListLoaded:
     reports_seq: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProcessChanged:
     """A process changed state on an address.
 
@@ -155,7 +156,7 @@ class ProcessChanged:
     report: ProgramReport | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ReportsChanged:
     """A host's reports on its programs have changed, although no process changed state.
 
@@ -168,7 +169,7 @@ class ReportsChanged:
     reports: tuple[ProgramReport, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class GroupAdded:
     """A process group was added to an address's Supervisor configuration."""
 
@@ -179,7 +180,7 @@ class GroupAdded:
     processes: tuple[ProcessInfo, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class GroupRemoved:
     """A process group was removed from an address's Supervisor configuration.
 
@@ -194,7 +195,7 @@ class GroupRemoved:
     reports: tuple[ProgramReport, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class GroupsReset:
     """A supervisord has reloaded, and this process list replaces its previous one.
 
@@ -213,7 +214,7 @@ class GroupsReset:
     reports_seq: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SupervisordLeaving:
     """A supervisord has begun to stop all its programs in order to shut down or reload."""
 
@@ -223,12 +224,12 @@ class SupervisordLeaving:
     mode: Literal["shutdown", "reload"]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SupervisordDied:
     """The local supervisord has died. Its processes that were alive keep running as orphans."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class AgentLeaving:
     """The agent is exiting, normally after SIGTERM. This is always the last input.
 
@@ -242,7 +243,7 @@ class AgentLeaving:
 # --- from the bus: messages of other agents, and the state of the links ---------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HeartbeatReceived:
     """A heartbeat has arrived from a peer.
 
@@ -259,7 +260,7 @@ class HeartbeatReceived:
     heartbeat: Heartbeat
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PeerSnapshot:
     """A snapshot of one host's processes and related cluster state, sent to another agent.
 
@@ -301,7 +302,7 @@ class PeerSnapshot:
     unmet_requires: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class StreamRecordReceived:
     """The next record of a peer's event stream. Each record arrives once, and in order.
 
@@ -315,7 +316,7 @@ class StreamRecordReceived:
     record: StreamRecord
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class StreamGap:
     """Records of a peer's event stream were missed. Delivery pauses until the core fetches them."""
 
@@ -323,7 +324,7 @@ class StreamGap:
     incarnation: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SnapshotReceived:
     """A peer's process snapshot, which replaces all earlier records of its stream.
 
@@ -336,7 +337,7 @@ class SnapshotReceived:
     peer_list: PeerSnapshot
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HistoryReceived:
     """A peer has returned the past process events that this agent had missed and requested."""
 
@@ -344,21 +345,21 @@ class HistoryReceived:
     past: EventHistory
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LinkCut:
     """The connection to a peer has been closed, as the core requested with `CutLink`."""
 
     address: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RemovalReported:
     """A peer has rejected a connection because this host was removed from the cluster."""
 
     address: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CallReceived:
     """A peer requests an action on this host."""
 
@@ -366,7 +367,7 @@ class CallReceived:
     call: Call
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CallResultReceived:
     """A peer has returned the result of a call from this agent."""
 
@@ -374,7 +375,7 @@ class CallResultReceived:
     answer: CallResult
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProbeReport:
     """The result of a liveness probe of a peer's supervisord.
 
@@ -396,14 +397,14 @@ class ProbeReport:
     why: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HolderResponded:
     """Two machines use one host name, and the current owner has just proved that it is alive."""
 
     address: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class NameMessageReceived:
     """A peer asks for permission to use a host name, or answers such a request from this agent.
 
@@ -415,7 +416,7 @@ class NameMessageReceived:
     message: NameMessage
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class NatsLink:
     """The connection to a NATS server has been established or lost.
 
@@ -430,7 +431,7 @@ class NatsLink:
     why: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LeaseResult:
     """The result of reading or writing the master lease in NATS.
 
@@ -451,7 +452,7 @@ class LeaseResult:
 # --- the assignment table ------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableMessageReceived:
     """A peer has sent a message that replicates the master's table of process assignments."""
 
@@ -459,14 +460,14 @@ class TableMessageReceived:
     message: TableMessage
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableSaved:
     """A write of the assignment table to the local disk has been synced, or has failed."""
 
     is_saved: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableStreamRead:
     """The result of reading the changes of the assignment table from JetStream.
 
@@ -484,7 +485,7 @@ class TableStreamRead:
     batch: Batch | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableStreamWritten:
     """The result of appending changes of the assignment table to JetStream.
 
@@ -498,7 +499,7 @@ class TableStreamWritten:
     error: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableStreamLost:
     """The JetStream stream that stores the assignment table was deleted or purged."""
 
@@ -509,7 +510,7 @@ TableStreamResult = TableStreamRead | TableStreamWritten | TableStreamLost
 # --- from operators ------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SetFence:
     """An operator fences an address, which isolates it from the cluster, or lifts the fence.
 
@@ -520,14 +521,14 @@ class SetFence:
     fenced: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ExtraArgsChanged:
     """A change of the roster has changed which hosts may add arguments to programs."""
 
     extra_args: ExtraArgs
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SetAbsence:
     """An operator marks a host as switched off on purpose, or removes that mark.
 
@@ -537,7 +538,7 @@ class SetAbsence:
     address: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RecoverQuorum:
     """An operator declares the unreachable voters permanently lost, to restore the quorum."""
 
@@ -549,7 +550,7 @@ TapRecord = (
 RequestId = int | str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class DirectCommand:
     """An operator starts processes on this host, without the master.
 
@@ -570,7 +571,7 @@ class DirectCommand:
     by: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class MasterRequest:
     """An operator's request, such as a start or stop, that is forwarded to the master.
 
@@ -589,7 +590,7 @@ class MasterRequest:
     by: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RemoteQuery:
     """An operator's query or maintenance action for one host, such as reading a log.
 
@@ -611,7 +612,7 @@ class RemoteQuery:
     argument: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LocalResult:
     """The local supervisord has accepted or rejected an action that the core requested.
 

@@ -25,6 +25,7 @@ from supvisors.core.protocol.records import (
     RulesRecord,
     TableRecord,
 )
+from supvisors.domain.immutable import immutable
 from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
@@ -40,7 +41,7 @@ from supvisors.domain.notice import Notice
 from supvisors.domain.runs import RunCommand
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Vote:
     """An agent's vote for a master. The winning vote also identifies that master's term.
 
@@ -55,7 +56,7 @@ class Vote:
     boot: Name
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Fence:
     """A replicated record of whether an address is fenced, that is, isolated from the cluster.
 
@@ -74,7 +75,7 @@ class Fence:
     auto: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Absence:
     """A replicated record of whether an address is switched off on purpose.
 
@@ -95,7 +96,7 @@ class Absence:
 FIRST_STAMP: Final = 1
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RosterEntry:
     """A replicated record of whether an address belongs to the cluster.
 
@@ -120,7 +121,7 @@ class RosterEntry:
     removed: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LeaseValue:
     """The value of the master lease in NATS, which directors write by compare-and-set.
 
@@ -138,7 +139,7 @@ class LeaseValue:
     directors_stamp: int = field(default=0, compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class AbsentPeer:
     """The part of a heartbeat that describes a host which is unreachable or isolated.
 
@@ -153,7 +154,7 @@ class AbsentPeer:
     why: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Digests:
     """Short hashes of the configuration that must be identical on all hosts.
 
@@ -172,7 +173,7 @@ class Digests:
     version: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ClusterStop:
     """An operator's request to restart or shut down the whole cluster.
 
@@ -184,7 +185,7 @@ class ClusterStop:
     cause: Cause
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PeerSets:
     """The peers with which an agent has a problem. In a healthy cluster all sets are empty.
 
@@ -206,7 +207,7 @@ class PeerSets:
     unknown: EncodedHosts = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Heartbeat:
     """An agent's report on its own state, sent at every tick.
 
@@ -311,7 +312,7 @@ _CONTENT: Final = attrgetter(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HostLost:
     """The master's record that a host is lost, with the last known state of that host.
 
@@ -337,7 +338,7 @@ class HostLost:
     witness: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HostSets:
     """The lost and silent hosts that a snapshot omits, so that its size stays bounded.
 
@@ -360,7 +361,7 @@ class HostSets:
     rules_timestamp: Count = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HostRecovered:
     """The master's record that a lost host is reporting again."""
 
@@ -370,7 +371,7 @@ class HostRecovered:
 # --- which machine may use a name -------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class NameClaim:
     """An agent's request for permission to use its host name, which a clone may also be using.
 
@@ -387,7 +388,7 @@ class NameClaim:
 NameDecision = Literal["granted", "checking", "in_use", "reserved"]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class NameResponse:
     """The decision on whether a machine may use a host name.
 
@@ -411,7 +412,7 @@ NameMessage = NameClaim | NameResponse
 # --- operator requests, and the data that they carry ------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Location:
     """The host to which a single-instance program is assigned.
 
@@ -426,7 +427,7 @@ class Location:
     stopped_at: Count = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Checkpoint:
     """A saved position in another host's event journal, with the time at which it was reached.
 
@@ -441,7 +442,7 @@ class Checkpoint:
     at_ms: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LastKnown:
     """The cluster statuses that a host last saw before it lost contact with all directors.
 
@@ -496,7 +497,7 @@ ActionWithNames = Literal[
 RequestAction = Literal[ActionWithoutName, ActionWithOneName, ActionWithNames]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Backup:
     """The stored state of a cluster, without secrets; see `core/operators/backups.py`.
 
@@ -519,7 +520,7 @@ class Backup:
     completed: tuple[Assignment, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Request:
     """A request of an operator to the master.
 
@@ -590,7 +591,7 @@ class Version:
 NO_VERSION: Final = Version()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Batch:
     """A set of changes to the assignment table, which turns the version `base` into `version`.
 
@@ -602,7 +603,7 @@ class Batch:
     records: tuple[TableRecord, ...] = field(default=(), repr=False)  # they contain secrets
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SavedTable:
     """The assignment table as a host stores it on disk, or one incremental write to that file.
 
@@ -619,7 +620,7 @@ class SavedTable:
     is_lost: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableProbe:
     """A master's request that the directors report the state of their copies of the table.
 
@@ -633,7 +634,7 @@ class TableProbe:
     version: Version | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableState:
     """A host's report to the master on which version of the assignment table it has on disk.
 
@@ -646,7 +647,7 @@ class TableState:
     is_lost: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableFetch:
     """A request for the changes of the assignment table since `version`.
 
@@ -657,7 +658,7 @@ class TableFetch:
     version: Version
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class TableUpdate:
     """Changes of the assignment table, pushed by the master or sent in response to a fetch."""
 
@@ -665,7 +666,7 @@ class TableUpdate:
     batch: Batch
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LargeCall:
     """A call that may exceed the normal size limit, so it is compressed and sent in parts.
 
@@ -681,7 +682,7 @@ TableMessage = TableProbe | TableState | TableFetch | TableUpdate | LargeCall
 # --- event history, and calls between agents ---------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HistoryQuery:
     """A request for the process events of one incarnation of a supervisord.
 
@@ -697,7 +698,7 @@ class HistoryQuery:
     after: Count
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PublishedEvent:
     """A process event as it was published to clients.
 
@@ -725,7 +726,7 @@ class PublishedEvent:
         return ProcessFacts.of(self.exit, self.restarts, self.reason)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class EventHistory:
     """The response to a `HistoryQuery`: some or all of the requested events, in order.
 
@@ -764,7 +765,7 @@ RpcAction = Literal[
 ]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Call:
     """A remote procedure call from one agent to another agent or to its supervisord.
 
@@ -801,7 +802,7 @@ class Call:
     command: Cause | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CallResult:
     """The outcome of a call.
 

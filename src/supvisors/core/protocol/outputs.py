@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Literal
 
 from supvisors.core.protocol.inputs import RequestId, StreamRecord
@@ -25,13 +24,14 @@ from supvisors.core.protocol.messages import (
     Version,
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
+from supvisors.domain.immutable import immutable
 from supvisors.domain.model import Body, ProcessFacts
 from supvisors.domain.runs import Instructions, RunCommand
 
 LogValue = str | int | float | bool | None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Publish:
     """Publish an event or a status to the clients of the event interface.
 
@@ -49,14 +49,14 @@ class Publish:
     gone: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PublishRemoval:
     """Notify clients that a process, application or host was removed without a status change."""
 
     body: Body
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class EventsBegin:
     """Announces the event number after which a newly seen host's process events are published."""
 
@@ -65,7 +65,7 @@ class EventsBegin:
     number: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class EventGap:
     """A range of process events that no host has, and that clients will never receive.
 
@@ -80,7 +80,7 @@ class EventGap:
     last: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LogEntry:
     """A message that explains a decision of the core, for the log and the event history.
 
@@ -98,14 +98,14 @@ class LogEntry:
     code: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PersistFences:
     """Save the records of which hosts are fenced to disk, before any later output is executed."""
 
     fences: tuple[Fence, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PersistDesiredState:
     """Save the operators' commands that are not in the assignment table yet.
 
@@ -115,35 +115,35 @@ class PersistDesiredState:
     records: tuple[DesiredState, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PersistRules:
     """Save the cluster-wide rules to the local disk, so that they survive an agent restart."""
 
     record: RulesRecord
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PersistAbsences:
     """Save the records of which hosts are switched off on purpose to disk."""
 
     absences: tuple[Absence, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PersistReports:
     """Save the last process lists of these hosts, without waiting for the disk."""
 
     reports: tuple[HostLost, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PersistRoster:
     """Save the list of the cluster's hosts to disk, without changing any connection."""
 
     entries: tuple[RosterEntry, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RosterChanged:
     """Save the new list of hosts, connect to the added ones, and disconnect from removed ones.
 
@@ -156,7 +156,7 @@ class RosterChanged:
     changed: tuple[RosterEntry, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class DirectorsChanged:
     """Save the directors, and restart the agent if this host's role changes.
 
@@ -171,21 +171,21 @@ class DirectorsChanged:
 # --- for the bus ---------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SendHeartbeat:
     """Send a heartbeat to every peer."""
 
     heartbeat: Heartbeat
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class AppendRecord:
     """Append a record to this agent's event stream, to which every peer subscribes."""
 
     record: StreamRecord
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class FetchStream:
     """Request the missed records of a peer's stream, or its process snapshot.
 
@@ -204,7 +204,7 @@ class FetchStream:
     had: HostSets | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class FetchHistory:
     """Request missed process events from a peer. The response is `HistoryReceived`.
 
@@ -216,21 +216,21 @@ class FetchHistory:
     wanted: HistoryQuery
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CutLink:
     """Stop exchanging messages with a peer. `LinkCut` confirms this."""
 
     address: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RestoreLink:
     """Reconnect to a peer from which the core had disconnected on purpose."""
 
     address: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SendCall:
     """Send a call to a peer, which responds at most once."""
 
@@ -238,7 +238,7 @@ class SendCall:
     call: Call
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SendCallResult:
     """Send a peer the result of its call."""
 
@@ -246,14 +246,14 @@ class SendCallResult:
     answer: CallResult
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ReadLease:
     """Read the master lease from NATS. At most one `LeaseResult` follows."""
 
     number: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class WriteLease:
     """Write the master lease if its key still has `revision`. At most one `LeaseResult` follows."""
 
@@ -265,7 +265,7 @@ class WriteLease:
 # --- for the assignment table --------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SendTableMessage:
     """Send a message that replicates the assignment table to a peer.
 
@@ -276,7 +276,7 @@ class SendTableMessage:
     message: TableMessage
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SaveTable:
     """Append changes to the assignment table on disk, or replace the whole file.
 
@@ -286,7 +286,7 @@ class SaveTable:
     saved: SavedTable
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ReadTableStream:
     """Read the assignment table's changes since a version from NATS JetStream.
 
@@ -297,7 +297,7 @@ class ReadTableStream:
     after: Version
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class WriteTableStream:
     """Append table changes to JetStream, if its last message still has the number `sequence`.
 
@@ -312,7 +312,7 @@ class WriteTableStream:
 # --- for the supervisords of peers ---------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProbeTarget:
     """A supervisord that is monitored with liveness probes.
 
@@ -330,14 +330,14 @@ class ProbeTarget:
     port: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class MonitorProbes:
     """Set the supervisords that receive liveness probes. The results arrive as `ProbeReport`."""
 
     targets: tuple[ProbeTarget, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProbeHolders:
     """Check whether the supervisords that own disputed host names are still alive.
 
@@ -347,7 +347,7 @@ class ProbeHolders:
     holders: tuple[ProbeTarget, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SendNameMessage:
     """Send a request for permission to use a host name, or the decision on such a request.
 
@@ -361,7 +361,7 @@ class SendNameMessage:
 # --- for the local supervisord, and for operators -------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RunLocal:
     """Execute an action, such as a start or stop, in the local supervisord or in this agent.
 
@@ -376,7 +376,7 @@ class RunLocal:
     run: RunCommand | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class InstructPlugin:
     """Send the plugin in supervisord its per-program settings, such as which must not start.
 
@@ -387,7 +387,7 @@ class InstructPlugin:
     instructions: Instructions
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CompleteRequest:
     """Return the result of a request to the operator.
 

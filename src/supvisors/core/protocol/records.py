@@ -21,6 +21,7 @@ from supvisors.core.protocol.limits import (
     NameOrEmpty,
     Text,
 )
+from supvisors.domain.immutable import immutable
 from supvisors.domain.runs import ACTIVE_PHASES, Phase
 
 
@@ -148,7 +149,7 @@ RULES: Final = Cause(1, CauseKind.RULES)
 _PATTERN_SHOWN_MAX: Final = 200
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class DesiredState:
     """The latest operator command of each kind for an application, program, replica or host.
 
@@ -254,7 +255,7 @@ def _later(one: Cause, other: Cause) -> Cause:
     return max(one, other)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RunRecord:
     """The master's record of one run, which is one execution of a program on one host.
 
@@ -310,7 +311,7 @@ def slot_key(namespec: str, replica: str = "") -> Key:
     return "slot", namespec, replica
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Assignment:
     """The master's record of where a program or replica was last started, and with what result.
 
@@ -344,7 +345,7 @@ class Assignment:
         return max(self.halted_at, *(max(run.generation, run.ended_at) for run in runs))
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ApplicationRecord:
     """The master's count of the automatic restarts of a whole application, and its home.
 
@@ -370,7 +371,7 @@ class ApplicationRecord:
         return "application", self.name, ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Machine:
     """A running supervisord and where it runs, which distinguishes a host from its clones.
 
@@ -398,7 +399,7 @@ class Machine:
         return is_same_port and not self.has_other_hardware(other)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HostRecord:
     """The stored identity of a host, so that a new master can probe a host that is silent.
 
@@ -422,7 +423,7 @@ class HostRecord:
         return "host", "", self.address
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ClusterRecord:
     """The cluster-wide record of the table: its creation time and its number of cold starts.
 
@@ -445,7 +446,7 @@ class ClusterRecord:
         return "cluster", "", ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RulesRecord:
     """The rules that an operator has stored for all hosts. They override the local rules files.
 
@@ -471,7 +472,7 @@ class RulesRecord:
 NO_STORED_RULES: Final = RulesRecord()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class VoterRecord:
     """The stored list of the hosts that count for the quorum. Only the table's store writes it.
 
@@ -499,7 +500,7 @@ class VoterRecord:
         return ", ".join(name for name, _ in self.voters)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Director:
     """A director, with the details that other hosts need to connect to it.
 
@@ -513,7 +514,7 @@ class Director:
     key: NameOrEmpty = ""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class DirectorRecord:
     """The stored list of the directors, after a promotion or a demotion.
 
@@ -536,7 +537,7 @@ class DirectorRecord:
         return tuple(director.name for director in self.directors)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Deletion:
     """Takes the place of a record in a batch of changes, and removes that record from the table."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field
 from enum import StrEnum
 from typing import Final, Literal
 
@@ -17,6 +17,7 @@ from supvisors.core.protocol.records import (
     RunRecord,
     slot_key,
 )
+from supvisors.domain.immutable import immutable, replace
 from supvisors.domain.model import (
     ApplicationRule,
     ConciliationStrategy,
@@ -45,7 +46,7 @@ class HostState(StrEnum):
     SHUT_DOWN = "shut_down"
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Host:
     """The state and load of one host, as `reconcile()` sees it.
 
@@ -90,7 +91,7 @@ class Host:
 _REMOVED_HOST: Final = Host()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Cluster:
     """The input of `reconcile()` that all applications share, such as the hosts and the time.
 
@@ -131,7 +132,7 @@ class Cluster:
         return self.host(name).node or name
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Unmet:
     """An entry of a program's `requires` that is not met.
 
@@ -144,7 +145,7 @@ class Unmet:
     is_expected: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Slot:
     """The unit that `reconcile()` starts and stops: a single-instance program, or one replica.
 
@@ -202,6 +203,8 @@ class Slot:
         """The program's executions that are running or about to start, including duplicates."""
         if self.assignment is None:
             return []
+        if not self.assignment.others:
+            return [self.assignment.run] if self.assignment.run.is_alive else []
         return [run for run in (self.assignment.run, *self.assignment.others) if run.is_alive]
 
     @property
@@ -235,7 +238,7 @@ class Slot:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Application:
     """The input of `reconcile()` for one application, which is a Supervisor group.
 
@@ -343,7 +346,7 @@ OWN_FAILURES: Final = RETRIES | {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Status:
     """The state of a program or replica, with everything that explains it.
 
@@ -359,7 +362,7 @@ class Status:
     deadline_s: float | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Command:
     """A start, stop or cancellation that the master sends to a host.
 
@@ -370,7 +373,7 @@ class Command:
     run: RunRecord
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Outcome:
     """The result of `reconcile()` for one program or replica: its status and its commands.
 
@@ -385,7 +388,7 @@ class Outcome:
     commands: tuple[Command, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Result:
     """The result of `reconcile()`: the updated application record, and each program's outcome.
 

@@ -6,12 +6,12 @@ application that the master begins by itself.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.reconciler.placement import place_of, unreported_start
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH, ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
 
@@ -32,6 +32,8 @@ _FAILOVERS: Final = (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN, CauseKind.HO
 def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     """Return a program or replica with its assignment updated from the hosts' reports."""
     previous = slot.assignment
+    if previous is None and not slot.reports:
+        return slot
     records = [previous.run, *previous.others] if previous is not None else []
     updated = [_rejoin(cluster, application, r, _update(cluster, slot, r)) for r in records]
     found = _unassigned_runs(cluster, application, slot, updated)

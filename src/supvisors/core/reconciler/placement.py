@@ -67,9 +67,10 @@ def obstacle(
         return Obstacle.DRAINED
     if slot.occupants and slot.partner_on(cluster.node(name)):
         return Obstacle.PARTNER
-    is_counted = name == slot.reserved_on or any(run.address == name for run in slot.live_runs)
-    if host.loading + (0 if is_counted else slot.rule.expected_loading) > LOADING_MAX:
-        return Obstacle.OVERLOADED
+    if host.loading + slot.rule.expected_loading > LOADING_MAX:
+        is_counted = name == slot.reserved_on or any(run.address == name for run in slot.live_runs)
+        if not is_counted or host.loading > LOADING_MAX:
+            return Obstacle.OVERLOADED
     if slot.home is not None and name not in slot.home:
         return Obstacle.NOT_HOME
     return None if host.accepts_starts else Obstacle.LATE
@@ -176,8 +177,10 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
         return next(iter(names), None)
 
     def rank(*hosts: Host) -> tuple[int, int]:
-        loading = sum(host.loading for host in hosts)
-        runs = sum(host.runs for host in hosts)
+        loading = runs = 0
+        for host in hosts:
+            loading += host.loading
+            runs += host.runs
         return (loading, runs) if strategy in _LEAST_LOADED else (-loading, 0)
 
     if strategy in _BY_NODE:

@@ -11,9 +11,8 @@ application that the master begins by itself.
 from __future__ import annotations
 
 import math
-from collections import ChainMap
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.protocol.records import (
@@ -33,7 +32,6 @@ from supvisors.core.reconciler.model import (
     Application,
     Cluster,
     Command,
-    Host,
     HostState,
     Outcome,
     Reason,
@@ -53,6 +51,7 @@ from supvisors.core.reconciler.observe import (
 )
 from supvisors.core.reconciler.placement import pending_reserve
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import ConciliationStrategy, StartingFailureStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 
@@ -111,7 +110,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
         record = replace(record, home=home)
 
     # Step 7: send what the reports do not reflect yet.
-    outcomes = [_with_commands(cluster, outcome) for outcome in outcomes]
+    outcomes = [_with_commands(cluster, o) if o.slot.assignment else o for o in outcomes]
     outcomes = [_with_fence_deadline(cluster, outcome) for outcome in outcomes]
     return Result(record, tuple(outcomes), endings)
 
@@ -615,15 +614,14 @@ def _start(
 
     Return the cluster with the loading of these runs, and the outcomes.
     """
+    startable = [each for each in enumerate(outcomes) if each[1].status.state is State.STARTABLE]
+    if not startable:
+        return cluster, outcomes
     result = list(outcomes)
-    loaded: dict[str, Host] = {}
+    loaded = dict(cluster.hosts)
     pending = cluster.pending
-    planned = replace(cluster, hosts=ChainMap(loaded, cluster.hosts))  # type: ignore[arg-type]
-    for index, outcome in sorted(
-        enumerate(outcomes), key=lambda each: _placement_order(each[1].slot)
-    ):
-        if outcome.status.state is not State.STARTABLE:
-            continue
+    planned = replace(cluster, hosts=loaded)
+    for index, outcome in sorted(startable, key=lambda each: _placement_order(each[1].slot)):
         slot = occupancy.apply(outcome.slot)
         attempt = next_attempt(planned, application, slot)
         if attempt.host is None:
@@ -633,7 +631,7 @@ def _start(
         busy = attempt.host if host.pending >= PENDING_PER_HOST_MAX + reserve else ""
         if busy or pending >= PENDING_MAX + reserve:
             status = Status(State.STARTABLE, Reason.THROTTLED, busy, attempt.cause)
-            result[index] = replace(outcome, status=status)
+            result[index] = Outcome(outcome.slot, outcome.own_status, status)
             continue
         pending += 1
         occupancy.add(slot, attempt.host)

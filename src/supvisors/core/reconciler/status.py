@@ -5,7 +5,7 @@ A slot is a single-instance program, or one replica of a program.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from supvisors.core.protocol.records import (
@@ -38,6 +38,7 @@ from supvisors.core.reconciler.placement import (
     place,
     unreported_start,
 )
+from supvisors.domain.immutable import immutable
 from supvisors.domain.model import (
     ConciliationStrategy,
     RunningFailureStrategy,
@@ -477,7 +478,7 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str)
 # --- the next run --------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Attempt:
     """The planned next start of a program that is down: its reason, host and earlier failures.
 

@@ -79,6 +79,7 @@ class ProcessTable:
         self._addresses = addresses
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
+        self._by_namespec: dict[str, Process] = {}
         self._loadings: defaultdict[Address, int] = defaultdict(int)
         self._managed_runs: defaultdict[Address, int] = defaultdict(int)
         #: The inner dicts are used as sets, because a set would take three times the memory.
@@ -119,8 +120,7 @@ class ProcessTable:
 
     def find(self, named: str) -> Process | None:
         """Return the process with this namespec, or None if no host has it."""
-        group, _, name = named.partition(":")
-        return self._groups.get(group, {}).get(name)
+        return self._by_namespec.get(named)
 
     def find_all(self, names: Iterable[str]) -> list[Process]:
         """Return the known processes with these namespecs, sorted by application and name."""
@@ -314,7 +314,7 @@ class ProcessTable:
         process.status = process.body()
         if not process.infos:
             members = self._groups[process.group]
-            del members[process.name]
+            del members[process.name], self._by_namespec[process.namespec]
             if not members:
                 del self._groups[process.group]
         return process.status
@@ -363,6 +363,7 @@ class ProcessTable:
             managed = self._rules.is_managed(group)
             process = Process(group, name, rule, managed)
             members[name] = process
+            self._by_namespec[process.namespec] = process
         return process
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
