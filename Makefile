@@ -163,7 +163,7 @@ bench-failover: $(DEV)  ## install Pacemaker, Nomad and keepalived, and compare 
 	@sh $(SETUP) failover
 	@$(BIN)/python -m bench.failover $(ARGS)
 
-thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers, and a star of 300 (fifteen minutes)
+thousand: $(DEV)  ## benchmark 1,000 hosts on three NATS servers: launches and failovers (ten minutes)
 	$(BIN)/python bench/thousand.py $(ARGS)
 
 dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JDK 17 and Maven)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from pathlib import Path
 
 import pytest
 
@@ -12,7 +11,7 @@ from bench.goals import Goal, Scorecard
 
 MAXIMUM = Goal("latency, ms", 5)
 MINIMUM = Goal("ratio", 0.5, is_minimum=True)
-ONE_SMALL_LAUNCH = ["launches", "--launches=1", "--hosts=4", "--processes=1", "--plain"]
+ONE_SMALL_LAUNCH = ["launches", "--launches=1", "--hosts=16"]
 
 
 def listed_misses(capsys: pytest.CaptureFixture[str]) -> list[str]:
@@ -75,33 +74,23 @@ def test_bench_rejects_an_unknown_measurement() -> None:
     assert raised.value.code == 2
 
 
-@pytest.mark.slow
-def test_thousand_fails_if_a_launch_is_too_slow(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr(thousand, "LAUNCH_GOAL_S", 0)
-    monkeypatch.setattr(thousand, "DETECTION_S", 0)
-    assert thousand.main(ONE_SMALL_LAUNCH) == 1
-    assert "launch 1 → all RUNNING" in listed_misses(capsys)[0]
-
-
-@pytest.mark.slow
+@pytest.mark.long("live-long")
+@pytest.mark.needs("openssl")
 def test_thousand_fails_if_a_launch_times_out(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(thousand, "TIMEOUT_S", 0)
     assert thousand.main(ONE_SMALL_LAUNCH) == 1
-    (miss,) = listed_misses(capsys)
-    assert "launch 1:" in miss
+    assert listed_misses(capsys)[0].startswith("- 4 hosts:")
 
 
 @pytest.mark.long("live-long")
 @pytest.mark.needs("openssl")
-def test_thousand_compares_a_plain_and_a_secured_cluster(
-    capsys: pytest.CaptureFixture[str], tmp_path: Path
+def test_thousand_fails_if_a_failover_is_too_slow(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    sizes = ["--hosts=5", "--processes=1", "--rest=1", "--seconds=3", "--rate=20"]
-    assert thousand.main(["security", *sizes, f"--keep={tmp_path}"]) == 0
-    assert "| under events: a director, % of a core |" in capsys.readouterr().out
-    for name, is_secured in (("plain", False), ("secured", True)):
-        assert ("TLS required" in (tmp_path / name / "nats/n0.log").read_text()) == is_secured
+    monkeypatch.setattr(thousand, "REPEATS", 1)
+    monkeypatch.setattr(thousand, "FAILOVER_GOAL", Goal("failover", -math.inf))
+    assert thousand.main(["failover", "--hosts=10"]) == 1
+    (miss,) = listed_misses(capsys)
+    assert miss.startswith("- failover:")

@@ -33,7 +33,7 @@ from supvisors.cli.demo.servers import NatsServers
 from supvisors.domain.model import ProcessState
 from supvisors.keys import KeyStore
 from tests.live.harness import BASE, LiveHost, wait_for
-from tests.live.members import nth_event
+from tests.live.members import HANDSHAKE_TIMEOUT_S, PROCESSES, nth_event
 from tests.live.nats_admin import use_tls
 from tests.live.nats_setup import CLUSTER_NAME, servers
 from tests.ports import free_port, internal_port
@@ -42,8 +42,11 @@ DIRECTORS: Final = ("d1", "d2", "d3")
 STREAM: Final = "sv_supvisors_ev"
 
 _APPLICATION: Final = """<application name="app{}"><start_sequence>1</start_sequence>
-  <program pattern="-"><start_sequence>1</start_sequence></program></application>"""
+  <program pattern="-"><start_sequence>1</start_sequence>
+    <running_failure_strategy>RESTART_PROCESS</running_failure_strategy></program></application>"""
 RULES: Final = f"<root>{''.join(map(_APPLICATION.format, range(5)))}</root>"
+PAIR_RULES: Final = f"<root>{_APPLICATION.format(0)}</root>"
+PAIR_PROGRAMS: Final = PROCESSES // 5
 
 Event = tuple[str, str, int]
 
@@ -55,20 +58,19 @@ class Shape:
     Attributes:
         size: the number of hosts, including the directors.
         is_star: use ZeroMQ with keys instead of NATS.
-        is_listed: in NATS mode, list all members in the directors' `address_list`, as in a star.
-        has_closed_probe: each member announces a liveness probe whose port refuses connections.
         processes: the number of operating system processes that run the members.
         is_managed: the members' processes are stopped at first, and the rules start them.
         is_secured: each host has its own NATS credential, and all NATS connections use TLS.
+        is_paired: members 0 and 1 have the same programs, and so do members 2 and 3, and so on.
+            The rules then manage only `PAIR_PROGRAMS` of them.
     """
 
     size: int
     is_star: bool = False
-    is_listed: bool = False
-    has_closed_probe: bool = False
     processes: int = 1
     is_managed: bool = False
     is_secured: bool = False
+    is_paired: bool = False
 
 
 @dataclass(slots=True)
@@ -113,7 +115,7 @@ class LargeCluster:
     """A running large cluster, created by `launched`.
 
     Attributes:
-        directors, views: the directors that have not been killed, and their clients' state.
+        directors, views: the directors, and their clients' state.
         member_runners: the processes that run the members.
         launched_s: the monotonic time at which the first process was started.
     """
@@ -133,12 +135,15 @@ class LargeCluster:
         """Write the configurations of the directors, and the plan of the members."""
         port = free_port(5)
         members = {
-            name: {"entry": f"<{name}>127.1.{index // 250}.{index % 250 + 1}:{port}"}
+            name: {
+                "entry": f"<{name}>127.1.{index // 250}.{index % 250 + 1}:{port}",
+                "programs_of": self.members[index - index % 2] if self.shape.is_paired else name,
+            }
             for index, name in enumerate(self.members)
         }
         directors = ", ".join(f"<{name}>127.0.0.1:{internal_port()}" for name in DIRECTORS)
-        is_listed = self.shape.is_listed or self.shape.is_star
-        listed = ", ".join([directors, *(own["entry"] for own in members.values() if is_listed)])
+        entries = [own["entry"] for own in members.values() if self.shape.is_star]
+        listed = ", ".join([directors, *entries])
         security = self._secure()
         cluster = ",".join(self.nats_servers.urls) if self.nats_servers else "star"
         options = {"cluster": cluster, "directors": ", ".join(DIRECTORS)}
@@ -148,16 +153,15 @@ class LargeCluster:
             own.update(security.get(name, {}))
             if self.shape.is_managed:
                 own["rules_file"] = host.directory / "rules.xml"
-                (host.directory / "rules.xml").write_text(RULES)
+                rules = PAIR_RULES if self.shape.is_paired else RULES
+                (host.directory / "rules.xml").write_text(rules)
             lines = "".join(f"{option} = {value}\n" for option, value in own.items())
             base = BASE.replace("alpha", name).replace("debug", "warn")
             host.write(supvisors=f"{lines}state_dir = %(here)s/state\n", base=base)
         keys = self._exchange_keys(members) if self.shape.is_star else {}
         plan = {"options": options, "directors": directors, "members": members, "keys": keys}
         plan["security"] = security
-        text = json.dumps(
-            {**plan, "has_probe": self.shape.has_closed_probe, "is_managed": self.shape.is_managed}
-        )
+        text = json.dumps({**plan, "is_managed": self.shape.is_managed})
         (self.directory / "plan.json").write_text(text)
 
     def _secure(self) -> dict[str, dict[str, str]]:
@@ -166,6 +170,8 @@ class LargeCluster:
             return {}
         names = [*DIRECTORS, *self.members]
         self._ca = use_tls(self.nats_servers).ca
+        for name, block in self.nats_servers.tls.items():
+            self.nats_servers.tls[name] = block.replace("{", f"{{ timeout: {HANDSHAKE_TIMEOUT_S},")
         self.nats_servers.configure(self.nats_servers.users(CLUSTER_NAME, names, DIRECTORS))
         return {
             name: {
@@ -246,11 +252,6 @@ class LargeCluster:
             for name, (count, _) in counts.items()
         }
 
-    def kill_director(self, name: str) -> None:
-        """Kill a supervisord together with its agent."""
-        del self.views[name]
-        _kill_host(self.directors.pop(name))
-
     # --- queries ---------------------------------------------------------------------------
 
     def wait_all(self, shows: Callable[[ClientView], object], timeout_s: float) -> None:
@@ -261,13 +262,15 @@ class LargeCluster:
         """Return whether a client shows OPERATION, and every host as RUNNING."""
         return len(view.running) == self.shape.size and view.operates_since(0)
 
-    def wait_starts(self, count: int, timeout_s: float) -> None:
-        """Wait until one client has received `count` RUNNING events per member.
+    def wait_starts(self, timeout_s: float) -> int:
+        """Wait until one client has received a RUNNING event per program; return their number.
 
         One client is enough, because a director other than the master may connect to a member only
         after its first starts.
         """
-        total = count * len(self.members)
+        total = PROCESSES * len(self.members)
+        if self.shape.is_paired:
+            total = PAIR_PROGRAMS * len(self.members[::2])
         counts = [p.counts for p in self.views.values()]
         wait_for(
             lambda: any(each[ProcessState.RUNNING] >= total for each in counts),
@@ -275,6 +278,7 @@ class LargeCluster:
             timeout_s,
             0.1,
         )
+        return total
 
     def master(self) -> str:
         """Return the master of the first director, by its log."""

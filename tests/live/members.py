@@ -10,10 +10,12 @@ import asyncio
 import gc
 import json
 import secrets
+import ssl
 import sys
 import time
+from asyncio import sslproto
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,6 +25,7 @@ from supvisors import __version__
 from supvisors.agent.engines import interest_of, make_engine
 from supvisors.bus import Bus, LocalAgent
 from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.nats import client
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
@@ -67,6 +70,8 @@ from supvisors.system.log import Log
 PROCESSES: Final = 30
 #: The number of members to create before yielding to the event loop.
 AT_ONCE: Final = 50
+#: Hundreds of members share one thread, so their TLS handshakes would exceed the usual 2 s.
+HANDSHAKE_TIMEOUT_S: Final = 60
 _RESTART: Final = (
     ProcessState.STOPPING,
     ProcessState.STOPPED,
@@ -92,6 +97,7 @@ class Member:
         keys: the member's keys in a star, or None in NATS mode.
         has_probe: announce a liveness probe whose port refuses connections.
         state: the initial state of its processes.
+        programs_of: another member, whose programs it has instead of its own.
 
     Attributes:
         silent_count: how often it has marked a director as SILENT.
@@ -104,6 +110,7 @@ class Member:
         log: Log,
         has_probe: bool,
         state: ProcessState,
+        programs_of: str = "",
     ) -> None:
         self.name = settings.local.name
         self._settings = settings
@@ -146,7 +153,7 @@ class Member:
         )
         self._bus = self._join_nats(agent, log) if keys is None else self._join(agent, keys, log)
         infos = tuple(
-            ProcessInfo(*_process(self.name, index), state, pid=index + 1)
+            ProcessInfo(*_process(programs_of or self.name, index), state, pid=index + 1)
             for index in range(PROCESSES)
         )
         self._step(Started(roster=roster))
@@ -191,7 +198,8 @@ class Member:
         )
 
     def die(self) -> None:
-        """Disconnect without a leave notice."""
+        """Disconnect without a leave notice, just after a heartbeat, which is the slowest case."""
+        self._tick()
         self.is_dead = True
         self._bus.close()
 
@@ -266,7 +274,7 @@ def _member(plan: dict[str, Any], name: str, log: Log) -> Member:
     )
     keys = Keys(own["public"], own["secret"], plan["keys"], {}) if plan["keys"] else None
     state = ProcessState.STOPPED if plan["is_managed"] else ProcessState.RUNNING
-    return Member(settings, keys, log, plan["has_probe"], state)
+    return Member(settings, keys, log, False, state, own["programs_of"])
 
 
 async def _publish(members: list[Member], count: int, seconds: float) -> None:
@@ -292,8 +300,9 @@ async def _run(plan: dict[str, Any], names: list[str]) -> None:
             await asyncio.sleep(0)
     while line := await commands.readline():
         match json.loads(line):
-            case ["die", name] if name in members:
-                members[name].die()
+            case ["die", *victims]:
+                for name in members.keys() & victims:
+                    members[name].die()
             case ["publish", count, seconds]:
                 await _publish(list(members.values()), count, seconds)
         counts = {name: (member.events, member.silent_count) for name, member in members.items()}
@@ -303,6 +312,10 @@ async def _run(plan: dict[str, Any], names: list[str]) -> None:
 def main(path: str, *names: str) -> None:
     """Run the named members of a plan file until standard input is closed."""
     raise_limit()
+    vars(client).update(CONNECT_TIMEOUT_S=HANDSHAKE_TIMEOUT_S)
+    # A TLS context and a read buffer of 256 KiB for each member would dominate the launch.
+    sslproto.SSLProtocol.max_size = 1 << 14
+    vars(ssl).update(create_default_context=cache(ssl.create_default_context))
     sys.stdout = sys.stderr  # keeps the log out of the responses
     gc.set_threshold(100_000)  # a collection would stop hundreds of hosts at once
     bytearray(1 << 20)  # otherwise malloc needs a system call for each read buffer

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import signal
+import time
 from pathlib import Path
 
 import pytest
@@ -34,8 +37,26 @@ def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star
 def test_rules_start_more_processes_than_the_limit_of_pending_commands(tmp_path: Path) -> None:
     with launched(tmp_path / "site", Shape(23, is_managed=True)) as cluster:
         assert len(cluster.members) * PROCESSES > 2 * PENDING_MAX
-        cluster.wait_starts(PROCESSES, TIMEOUT_S)
+        cluster.wait_starts(TIMEOUT_S)
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
         counts = cluster.command_members("count")
         assert {events for events, _ in counts.values()} == {2 * PROCESSES}  # each of them once
         assert cluster.errors() == []
+
+
+@pytest.mark.long("live-long")
+def test_overloaded_master_admits_all_hosts_and_keeps_its_lease(tmp_path: Path) -> None:
+    with launched(tmp_path / "site", Shape(120, is_managed=True)) as cluster:
+        wait_for(lambda: cluster.logged("master changed master=") >= 3, cluster.summary)
+        pid = cluster.directors[cluster.master()].agent_pid()
+
+        def starve_until_admitted() -> bool:
+            os.kill(pid, signal.SIGSTOP)
+            time.sleep(0.18)
+            os.kill(pid, signal.SIGCONT)
+            return all(len(view.running) == cluster.shape.size for view in cluster.views.values())
+
+        wait_for(starve_until_admitted, cluster.summary, timeout_s=300, every_s=0.02)
+        cluster.wait_starts(timeout_s=300)
+        assert cluster.logged("master lease released") == 0
+        assert cluster.silent_count() == 0
