@@ -7,7 +7,7 @@ from typing import Final
 
 from supvisors.core import Core, CoreOptions, PeerLimits
 from supvisors.core.protocol.inputs import Input, LeaseResult, NatsLink, Started
-from supvisors.core.protocol.messages import Heartbeat, LeaseValue
+from supvisors.core.protocol.messages import Heartbeat, LeaseValue, RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, Output, ReadLease, TableStreamOutput
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.domain.model import SupvisorsState, Topology
@@ -80,7 +80,8 @@ def _stage(names: tuple[str, ...], options: CoreOptions, rules: RuleBook = NO_RU
         name: Peer(name, heartbeat, tap(name, web="STOPPED")) for name in names if name != LOCAL
     }
     made = RoleStage(Core(names, LOCAL, options, rules=rules, incarnation="1"), peers)
-    made.handle_input(Started())
+    roster = tuple(RosterEntry(name, slot, name, 65001) for slot, name in enumerate(names))
+    made.handle_input(Started(roster=roster))
     if options.topology is Topology.NATS:
         made.handle_input(UP)
     made.handle_input(made.own.loaded())

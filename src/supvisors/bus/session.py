@@ -240,9 +240,14 @@ class BusSession:
         )
 
     def short_heartbeat(self, heartbeat: Heartbeat, sent_ms: int) -> bytes:
-        """Encode a director's heartbeat for member hosts, omitting host lists to keep it small."""
+        """Encode a director's heartbeat for member hosts, with only the fields that they read.
+
+        It must not change when a host joins, because every member would then process it in full.
+        """
         short = replace(
             heartbeat,
+            digests=replace(heartbeat.digests, addresses="", options=()),
+            table_batch=min(heartbeat.table_batch, 1),
             reachable=(),
             running=(),
             late=(),

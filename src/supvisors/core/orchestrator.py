@@ -450,15 +450,14 @@ class Orchestrator:
 
     def _refresh_hosts(self, *, is_tick: bool) -> None:
         addresses = self._shared.addresses
-        changed = self._coordinator.changed | addresses.local.as_set
+        changed = self._coordinator.changed | addresses.local.as_set | self._hosts.added()
         self._coordinator.changed = NO_ADDRESSES
         if is_tick and (self._led_epoch is not None or self.reconciler.has_slots):
             changed |= self._hosts.in_transition
             if (master := self._leadership.master) is not None:  # see `Host.cut_from`
                 changed |= master.report.unreachable & self._coordinator.membership.usable
-        if self._leadership.followed_vote != self._epoch or len(self._hosts.by_name) != len(
-            addresses
-        ):
+        has_removals = len(self._hosts.by_name) > len(addresses)
+        if self._leadership.followed_vote != self._epoch or has_removals:
             self._epoch = self._leadership.followed_vote
             changed = addresses.all
         for name in self._hosts.forget_removed():

@@ -29,6 +29,8 @@ from nats.protocol.parser import Parser
 
 #: After delivering messages for this long, the parser lets other connections and timers run.
 TIME_SLICE_S: Final = 0.05
+#: They get this many iterations of the event loop, because renewing the master lease takes several.
+YIELD_ITERATIONS: Final = 4
 _END: Final = b"\r\n"
 _DENIED: Final = b"-ERR 'Permissions Violation"
 
@@ -121,7 +123,7 @@ class _MessageParser(Parser):
             if line.startswith((b"MSG ", b"HMSG ")):
                 subject, header_bytes, length = _fields(line)
                 if len(unparsed) < begin + length + len(_END):
-                    return
+                    break
                 headers = bytes(unparsed[begin : begin + header_bytes]) if header_bytes else b""
                 body = bytes(unparsed[begin + header_bytes : begin + length])
                 del unparsed[: begin + length + len(_END)]
@@ -133,10 +135,17 @@ class _MessageParser(Parser):
                 del unparsed[:begin]
                 await super().parse(line + _END)
             if time.monotonic() > yield_s:
-                await asyncio.sleep(0)
+                await _let_others_run()
                 yield_s = time.monotonic() + TIME_SLICE_S
-        if len(data) < DEFAULT_BUFFER_SIZE and not unparsed:  # else there is a backlog
+        if len(data) >= DEFAULT_BUFFER_SIZE:  # the library reads a backlog without yielding
+            await _let_others_run()
+        elif not unparsed:
             await self._client.pause_reading()
+
+
+async def _let_others_run() -> None:
+    for _ in range(YIELD_ITERATIONS):
+        await asyncio.sleep(0)
 
 
 def _fields(line: bytes) -> tuple[str, int, int]:

@@ -91,6 +91,14 @@ class DesiredStates:
         record = self._records.get(("desired", "", host))
         return record.stop if record is not None and record.is_stopped else None
 
+    def has_commands(self, namespec: str, replica: str) -> bool:
+        """Return whether any operator command applies to a replica. Much cheaper than `of_slot`."""
+        return (
+            ("desired", namespec, replica) in self._records
+            or ("desired", namespec, "") in self._records
+            or ("desired", namespec.partition(":")[0], "") in self._records
+        )
+
     def of_slot(
         self, namespec: str, replica: str = "", extra: Sequence[DesiredState] = ()
     ) -> DesiredState:

@@ -151,6 +151,7 @@ class FailureDetector:
         stream = address.stream
         is_loaded = stream.loaded_incarnation == address.incarnation and not stream.has_gap
         is_late = address in self._membership.late and address.liveness.relay is None
+        is_late = is_late and not self._membership.is_late_among_many(address)
         return is_late or not (address.is_followed and is_loaded)
 
     def unlisted(self) -> Address | None:

@@ -122,6 +122,7 @@ class Membership(Reachability):
         #: without NATS).
         self._held_s = NEVER
         self._mass_s: float | None = None
+        self._is_held_by_backlog = False
         self.dropped: dict[str, int] = {}
         self.dropped_s: dict[str, float] = {}
         self.assembled = False
@@ -145,6 +146,8 @@ class Membership(Reachability):
 
     def link(self, link: NatsLink) -> None:
         """Suspend timeouts while NATS is unreachable, and until the peers can have reconnected."""
+        # A connection that is up is reported again while its messages are delayed.
+        self._is_held_by_backlog = link.is_up and not self.is_nats_down
         self._held_s = self._clock.now + self._limits.connect_s if link.is_up else _FOREVER_S
         self._mass_s = NEVER
 
@@ -157,6 +160,11 @@ class Membership(Reachability):
     def is_held(self) -> bool:
         """Whether peer timeouts are suspended, because a NATS outage may explain the silence."""
         return self._clock.now < self._held_s
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether this agent has recently been behind with the members' messages."""
+        return self.is_held and self._is_held_by_backlog
 
     @property
     def is_nats_down(self) -> bool:
@@ -285,12 +293,12 @@ class Membership(Reachability):
         heartbeat = received.heartbeat
         last = peer.heartbeat
         live = peer.liveness
+        stream = peer.stream
+        is_loaded = stream.loaded_incarnation == peer.incarnation and not stream.has_gap
         if (
             last is None
-            or peer.state is not AddressState.RUNNING
+            or not (is_loaded if peer.state is AddressState.RUNNING else peer.is_queued)
             or received.incarnation != peer.incarnation
-            or peer.stream.loaded_incarnation != peer.incarnation
-            or peer.stream.has_gap
             or live.relay is not None
             or heartbeat.number <= last.number
             or not heartbeat.repeats(last)
@@ -386,6 +394,18 @@ class Membership(Reachability):
             dues.append(next(iter(self._steady)).liveness.received_s + limits.inactivity_s)
         self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
 
+    def is_late_among_many(self, peer: Address) -> bool:
+        """Return whether a late member has not timed out yet, and many other hosts are late too.
+
+        The usual cause is that this agent is behind with its messages. Evaluating the programs of
+        all these hosts again would increase that backlog.
+        """
+        late = self.late & self._addresses.in_state(AddressState.RUNNING)
+        return peer not in self.observers and self.is_reachable(peer) and self._are_many(len(late))
+
+    def _are_many(self, count: int) -> bool:
+        return count > max(MASS_COUNT, MASS_SHARE * len(self._addresses))
+
     def _hold_on_mass_silence(self) -> None:
         """Extend the heartbeat timeout once if many hosts stop sending at the same time.
 
@@ -398,7 +418,7 @@ class Membership(Reachability):
         connected = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
         late = (connected & self.late) - self.relayed
         count = len(late) if late - self.presumed_alive else 0  # once the first one is due
-        if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
+        if self._are_many(count):
             self._held_s = now + limit_s
             self._mass_s = now + 3 * limit_s
             reason = (

@@ -31,9 +31,9 @@ ONE_AGAINST_ONE_S: Final = 3600.0
 class Reachability:
     """The peers that this agent can reach, directly or according to other peers.
 
-    A peer is *steady* from a heartbeat that makes it usable until its heartbeats are late. Steady
-    peers are ordered by their last heartbeat, so only the first one needs checking. Every other
-    peer has a deadline.
+    A usable or queued peer is *steady* from a heartbeat until its heartbeats are late. Steady peers
+    are ordered by their last heartbeat, so only the first one needs checking. Every other peer has
+    a deadline.
 
     Args:
         tick_s: the time between two heartbeats.
@@ -125,7 +125,7 @@ class Reachability:
         is_one_way = (
             live.reaches_us_s != live.received_s or self._addresses.local in peer.report.unreachable
         )
-        is_steady = is_usable and now < late_s and not is_one_way
+        is_steady = (is_usable or peer.is_queued) and now < late_s and not is_one_way
         if is_steady and live.received_s == now:
             self._steady[peer] = None
             self._steady.move_to_end(peer)

@@ -4,7 +4,8 @@ An agent that asked all peers at once would be too busy to process their heartbe
 them as silent and then ask them again.
 
 Requests wait in a FIFO queue, but a director never waits behind members. An unanswered request is
-repeated with backoff, and rarely while other snapshots are arriving.
+repeated with backoff, and rarely while other snapshots are arriving. It is not repeated during a
+backlog, which probably contains the response.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ class ListFetches:
                 self._fill()
         elif fetch.incarnation != peer.incarnation or fetch.first_s < peer.liveness.checking_s:
             self._begin(peer)
-        elif now >= self._repeat_s(fetch):
+        elif now >= self._repeat_s(fetch) and not self._membership.has_backlog:
             fetch.last_s = now
             self._send(peer)
 

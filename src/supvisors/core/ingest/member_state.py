@@ -97,7 +97,9 @@ class MemberState:
             self._outbox.emit(SaveTable(_NO_TABLE))
         latest = master.incarnation, master.heartbeat.desired_version
         is_current = self._received[0] == master.incarnation and self._received >= latest
-        is_awaited = latest == self._requested and self._clock.now < self._requested_s + TIMEOUT_S
+        # A later version causes no second request, which would add to a busy master's backlog.
+        is_requested = self._requested[0] == master.incarnation
+        is_awaited = is_requested and self._clock.now < self._requested_s + TIMEOUT_S
         if not is_current and not is_awaited:
             self._requested = latest
             self._requested_s = self._clock.now

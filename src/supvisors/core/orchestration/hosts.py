@@ -98,7 +98,7 @@ class Hosts:
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(
-            address, not is_stable or bool(host.cut_from)
+            address, not (is_stable or address.is_queued) or bool(host.cut_from)
         )
         self._reporting = self._reporting.with_member(address, state is HostState.REPORTING)
         self.by_name[name] = host
@@ -118,6 +118,12 @@ class Hosts:
             host = replace(before, loading=loading, runs=runs, pending=pending)
             self.by_name[address.name] = host
         return before.loading
+
+    def added(self) -> AddressSet:
+        """Return the hosts that have joined the cluster and have not been refreshed yet."""
+        if len(self.by_name) >= len(self._addresses):
+            return NO_ADDRESSES
+        return self._addresses.set_of(set(self._addresses.names).difference(self.by_name))
 
     def forget_removed(self) -> list[str]:
         """Forget the hosts that have left the cluster, and return their names."""

@@ -144,6 +144,8 @@ class Slots:
         """Return whether the program or replica with this key exists under the current rules."""
         _, namespec, replica = key
         if not self.is_managed(application_of(namespec)):
+            if not extra and not self._desired.has_commands(namespec, replica):
+                return False
             # A command for all hosts dates from a former rule, and must not be repeated here.
             served = found.run.generation if (found := self.assignment(key)) else 0
             records = (self._desired.get(namespec, replica), *extra)

@@ -241,6 +241,11 @@ class Address:
         return self.stream.leaving is not None
 
     @property
+    def is_queued(self) -> bool:
+        """Whether the host is CHECKING, and the request for its snapshot has yet to be sent."""
+        return self.state is AddressState.CHECKING and self.liveness.asked_s == float("inf")
+
+    @property
     def is_followed(self) -> bool:
         """Whether this agent currently applies the host's process snapshots and updates."""
         return self.state in _FOLLOWED or (self.state is _SILENT and self.is_orphaned)
