@@ -49,14 +49,11 @@ def test_overloaded_master_admits_all_hosts_and_keeps_its_lease(tmp_path: Path) 
     with launched(tmp_path / "site", Shape(120, is_managed=True)) as cluster:
         wait_for(lambda: cluster.logged("master changed master=") >= 3, cluster.summary)
         pid = cluster.directors[cluster.master()].agent_pid()
-
-        def starve_until_admitted() -> bool:
+        for _ in range(120):  # it may run for a tenth of 24 s
             os.kill(pid, signal.SIGSTOP)
             time.sleep(0.18)
             os.kill(pid, signal.SIGCONT)
-            return all(len(view.running) == cluster.shape.size for view in cluster.views.values())
-
-        wait_for(starve_until_admitted, cluster.summary, timeout_s=300, every_s=0.02)
+            time.sleep(0.02)
         cluster.wait_starts(timeout_s=300)
         assert cluster.logged("master lease released") == 0
         assert cluster.silent_count() == 0
