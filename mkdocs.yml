@@ -35,6 +35,7 @@ nav:
       - docs/migrating.md
       - docs/command-line.md
       - docs/operations.md
+      - docs/failover.md
       - docs/health-checks.md
       - docs/service-address.md
       - docs/recipes.md
