@@ -80,6 +80,7 @@ nav:
       - ARCHITECTURE.md
       - docs/internals/tests.md
       - docs/internals/checker.md
+      - docs/internals/evidence.md
       - docs/internals/reconciler.md
       - docs/internals/semantics.md
       - docs/internals/storage.md

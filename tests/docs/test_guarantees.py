@@ -9,9 +9,12 @@ import pytest
 
 TESTS = Path(__file__).parents[1]
 PAGE = (TESTS.parent / "docs" / "guarantees.md").read_text()
+EVIDENCE = (TESTS.parent / "docs" / "internals" / "evidence.md").read_text()
 
 
-@pytest.mark.parametrize("page", ["guarantees.md", "compatibility.md", "internals/releasing.md"])
+@pytest.mark.parametrize(
+    "page", ["internals/evidence.md", "compatibility.md", "internals/releasing.md"]
+)
 def test_tests_named_as_evidence_exist(page: str) -> None:
     sources = (path.read_text() for path in TESTS.rglob("test_*.py"))
     defined = {name for text in sources for name in re.findall(r"def (test_\w+)\(", text)}
@@ -20,16 +23,18 @@ def test_tests_named_as_evidence_exist(page: str) -> None:
     assert named - defined == set()
 
 
-def test_golden_case_files_named_on_the_guarantees_page_exist() -> None:
-    named = set(re.findall(r"`(\w+\.txt)`", PAGE))
+def test_golden_case_files_named_as_evidence_exist() -> None:
+    named = set(re.findall(r"`(\w+\.txt)`", EVIDENCE))
     assert named
     assert named - {path.name for path in (TESTS / "golden" / "cases").iterdir()} == set()
 
 
 def test_every_documented_guarantee_names_its_limits_and_a_test() -> None:
-    _, _, promises = PAGE.partition("## How the promises are checked")
+    _, _, promises = PAGE.partition("## Assumptions")
     sections = promises.split("\n## ")[1:]
     assert sections
     for section in sections:
         assert "**Limits.**" in section
-        assert re.search(r"`test_\w+`", section.partition("**Checked by:**")[2]), section
+        heading = section.partition("\n")[0]
+        checks = EVIDENCE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+        assert re.search(r"`test_\w+`", checks), heading
