@@ -1,4 +1,4 @@
-"""The resource limits of the HTTP server. They are documented in `docs/http-server.md`."""
+"""The resource limits of the HTTP server, documented in `docs/internals/http-server.md`."""
 
 from typing import Final
 
