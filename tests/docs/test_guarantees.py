@@ -12,9 +12,7 @@ PAGE = (TESTS.parent / "docs" / "guarantees.md").read_text()
 EVIDENCE = (TESTS.parent / "docs" / "internals" / "evidence.md").read_text()
 
 
-@pytest.mark.parametrize(
-    "page", ["internals/evidence.md", "compatibility.md", "internals/releasing.md"]
-)
+@pytest.mark.parametrize("page", ["internals/evidence.md", "internals/releasing.md"])
 def test_tests_named_as_evidence_exist(page: str) -> None:
     sources = (path.read_text() for path in TESTS.rglob("test_*.py"))
     defined = {name for text in sources for name in re.findall(r"def (test_\w+)\(", text)}

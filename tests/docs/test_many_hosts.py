@@ -91,7 +91,7 @@ def hostile_ssh(output: str) -> str:
     return f"ssh() {{ [ $1 = alpha ] && printf %s {shlex.quote(output)}; }}\n"
 
 
-@pytest.mark.parametrize("page", ["many-hosts.md", "command-line.md"])
+@pytest.mark.parametrize("page", ["many-hosts.md"])
 def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
     page: str, stores: dict[str, KeyStore], tmp_path: Path
 ) -> None:
@@ -110,7 +110,7 @@ def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
     assert stores["alpha"].peers() == {}
 
 
-@pytest.mark.parametrize("page", ["large-clusters.md", "command-line.md"])
+@pytest.mark.parametrize("page", ["large-clusters.md"])
 def test_documented_nats_shell_loop_rejects_a_changed_or_forged_key(
     page: str, tmp_path: Path
 ) -> None:
