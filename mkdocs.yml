@@ -7,14 +7,55 @@ use_directory_urls: false  # so that links also work when the pages are opened a
 hooks:
   - tools/docs_site.py
 
+# Web fonts, `repo_url`, Mermaid and the `offline` plugin would load files from other servers.
 theme:
-  name: readthedocs
-  highlightjs: false  # it would be loaded from another server
-  navigation_depth: 2
+  name: material
+  font: false
+  favicon: docs/theme/logo.svg
+  logo: docs/theme/logo.svg
+  features:
+    - content.code.copy
+    - content.tabs.link
+    - navigation.footer
+    - navigation.sections
+    - navigation.tabs
+    - search.highlight
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: custom
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: custom
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+extra_css: [docs/theme/site.css]
+extra_javascript: [docs/theme/accessibility.js]
+
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          options:
+            docstring_options: {warn_missing_types: false}
+            docstring_section_style: list
+            filters: ["!^_"]
+            heading_level: 3
+            members_order: source
+            merge_init_into_class: true
+            show_bases: false
+            show_root_heading: true
+            show_source: false
 
 markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - pymdownx.tabbed:
+      alternate_style: true
   - toc:
       permalink: true
+      toc_depth: 3
 
 # A broken link, a missing heading or a page that is not listed below fails the build.
 strict: true
@@ -25,56 +66,62 @@ validation:
   anchors: warn
 
 nav:
-  - README.md
-  - docs/index.md
-  - Tutorial:
-      - docs/tutorial.md
+  - Start:
+      - Overview: README.md
+      - Tutorial: docs/tutorial.md
+      - All pages: docs/index.md
   - How-to guides:
-      - docs/install.md
-      - docs/configuration.md
-      - docs/migrating.md
-      - docs/command-line.md
-      - docs/operations.md
-      - docs/failover.md
-      - docs/health-checks.md
-      - docs/service-address.md
-      - docs/recipes.md
-      - docs/backups.md
-      - docs/many-hosts.md
-      - docs/replacing-hosts.md
-      - docs/large-clusters.md
-      - docs/changing-topology.md
-      - docs/nats.md
-      - docs/containers.md
-      - docs/http-server.md
-      - docs/web-ui.md
-      - docs/top.md
-      - docs/prometheus.md
-      - docs/hooks.md
-      - docs/troubleshooting.md
+      - Set up:
+          - Install, upgrade or remove: docs/install.md
+          - Configure a host: docs/configuration.md
+          - Migrate from classic Supvisors: docs/migrating.md
+          - Run in containers: docs/containers.md
+      - Run applications:
+          - Put an application under failover: docs/failover.md
+          - Add health checks: docs/health-checks.md
+          - Give a service one address: docs/service-address.md
+          - Prevent a second copy: docs/self-fencing.md
+          - Run PostgreSQL, nginx and others: docs/recipes.md
+      - Operate:
+          - Use the command line: docs/command-line.md
+          - Use the web UI: docs/web-ui.md
+          - Watch in a terminal: docs/top.md
+          - Reach the web UI from another machine: docs/http-server.md
+          - Deploy changes and reboot hosts: docs/operations.md
+          - Back up and restore: docs/backups.md
+          - Troubleshoot: docs/troubleshooting.md
+      - Grow:
+          - Add and remove hosts: docs/many-hosts.md
+          - Replace a host: docs/replacing-hosts.md
+          - Set up a large cluster: docs/large-clusters.md
+          - Change the topology: docs/changing-topology.md
+          - Operate NATS: docs/nats.md
+      - Integrate:
+          - Subscribe to events: docs/event-port.md
+          - Use the Python client: docs/python-client.md
+          - Use the Java client: docs/java-client.md
+          - Use the C++ client: docs/cpp-client.md
+          - Collect Prometheus metrics: docs/prometheus.md
+          - Send notifications: docs/hooks.md
+  - Concepts:
+      - How Supvisors works: docs/concepts.md
+      - Starts, stops and failures: docs/applications.md
+      - Security: SECURITY.md
+      - Benchmarks: bench/README.md
   - Reference:
-      - docs/commands.md
-      - docs/options.md
-      - docs/rules.md
-      - docs/health-status.md
-      - docs/event-port.md
-      - wire/README.md
-      - docs/python-client.md
-      - docs/java-client.md
-      - docs/cpp-client.md
-      - docs/http-api.md
-      - docs/xml-rpc.md
-      - docs/glossary.md
-      - docs/guarantees.md
-      - docs/known-issues.md
-      - docs/compatibility.md
-      - CHANGELOG.md
-  - Explanation:
-      - docs/concepts.md
-      - docs/applications.md
-      - docs/self-fencing.md
-      - SECURITY.md
-      - bench/README.md
+      - Commands: docs/commands.md
+      - Options: docs/options.md
+      - Rules: docs/rules.md
+      - Health status: docs/health-status.md
+      - Event protocol: wire/README.md
+      - Python reference: docs/python-reference.md
+      - HTTP API: docs/http-api.md
+      - XML-RPC: docs/xml-rpc.md
+      - Glossary: docs/glossary.md
+      - Guarantees: docs/guarantees.md
+      - Known issues: docs/known-issues.md
+      - Compatibility: docs/compatibility.md
+      - Changelog: CHANGELOG.md
   - Development:
       - CONTRIBUTING.md
       - ARCHITECTURE.md
@@ -86,6 +133,7 @@ nav:
       - docs/internals/storage.md
       - docs/internals/identity.md
       - docs/internals/agent-protocol.md
+      - docs/internals/event-port.md
       - docs/internals/supervisor.md
       - docs/internals/http-server.md
       - docs/internals/web-ui.md

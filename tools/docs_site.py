@@ -7,6 +7,8 @@ checkout.
 
 from __future__ import annotations
 
+import re
+import textwrap
 from pathlib import Path
 from typing import Final
 
@@ -27,6 +29,8 @@ PATTERNS: Final = (
     "packaging/systemd/*",
     "wire/**/*",
 )
+_TABS: Final = re.compile(r"^<!-- tabs -->\n(.*?)^<!-- end of tabs -->$", re.M | re.S)
+_TAB_LABEL: Final = re.compile(r"^    \*\*([^*\n]+)\*\*$", re.M)
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
@@ -40,3 +44,14 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
         if path.is_file() and "__pycache__" not in path.parts
     ]
     return Files(theme + ours)
+
+
+def on_page_markdown(markdown: str, **_context: object) -> str:
+    """Turn the text between `<!-- tabs -->` and `<!-- end of tabs -->` into tabs.
+
+    Each bold line starts a tab. The theme's own syntax indents the code blocks, which would hide
+    them from other Markdown viewers and from the tests that run them.
+    """
+    return _TABS.sub(
+        lambda tabs: _TAB_LABEL.sub(r'=== "\1"', textwrap.indent(tabs[1], "    ")), markdown
+    )

@@ -29,7 +29,7 @@ TARGET = SOURCE / "target"
 #: What the names of the jars have after the version.
 JARS = ("", "-plain", "-sources", "-javadoc")
 MAVEN = ("mvn", "--batch-mode", "--quiet", "--file", str(SOURCE / "pom.xml"))
-PAGE = ROOT / "docs" / "java-client.md"
+PAGES = (ROOT / "docs" / "java-client.md", ROOT / "docs" / "event-port.md")
 PRINT_EVENTS = "org.supvisors.event.examples.PrintEvents"
 FOLLOW_CLUSTER = "org.supvisors.event.examples.FollowCluster"
 
@@ -79,7 +79,8 @@ def publisher() -> Iterator[Publisher]:
 
 
 def blocks(language: str = "java") -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", PAGE.read_text("utf-8"), re.M | re.S)
+    text = "".join(page.read_text("utf-8") for page in PAGES)
+    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
 
 
 def main_class(block: str, port: int) -> str:

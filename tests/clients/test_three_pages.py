@@ -1,4 +1,4 @@
-"""The documentation pages of the three clients describe the same features in the same words."""
+"""The table that compares the three clients uses names that exist in their sources."""
 
 from __future__ import annotations
 
@@ -26,14 +26,9 @@ def section(page: str) -> str:
 
 def names(column: int) -> set[str]:
     """Return the identifiers in the code spans of one column, without call arguments."""
-    rows = [line.split("|")[1:-1] for line in section("java-client.md").splitlines() if "|" in line]
+    rows = [line.split("|")[1:-1] for line in section("event-port.md").splitlines() if "|" in line]
     spans = [span for row in rows for span in re.findall(r"`([^`]+)`", row[column])]
     return {re.split(r"[(=]|\.py$", span)[0].split("::")[-1].split("/")[-1] for span in spans}
-
-
-@pytest.mark.parametrize("page", SOURCES)
-def test_documentation_pages_of_all_clients_have_the_same_api_table(page: str) -> None:
-    assert section(page) == section("java-client.md")
 
 
 @pytest.mark.parametrize(("column", "page"), list(enumerate(SOURCES, 1)))

@@ -67,7 +67,7 @@ def test_python_page_installs_the_client_in_an_empty_project(tmp_path: Path) -> 
     script = first_block(page, "sh").replace("/path/to/checkout", f"'{ROOT}'")
     shell(script, tmp_path, f"PATH={Path(sys.executable).parent}:{os.environ['PATH']}")
     with closing(Publisher()) as publisher:
-        program = f"port = {publisher.port}\n{first_block(page, 'python')}"
+        program = first_block(page, "python").replace("65002", str(publisher.port))
         assert_prints_an_event(publisher, f"{tmp_path}/.venv/bin/python", "-Iuc", program)
 
 

@@ -18,11 +18,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp"), pytest.mark.long("live
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "cpp-client.md").read_text()
+TABS = (ROOT / "docs" / "event-port.md").read_text()
 STRICT_FLAGS = "-Wall -Wextra -Wpedantic -Werror"
 
 
-def blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.M | re.S)
+def blocks(language: str, text: str = PAGE + TABS) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
 
 
 def run(line: str, cwd: Path, compiler_flags: str = "") -> None:
@@ -45,7 +46,7 @@ def prefix(tmp_path_factory: pytest.TempPathFactory) -> Path:
     `-Wpadded` stands for a newer compiler, whose new warnings must not fail a user's build.
     """
     folder = tmp_path_factory.mktemp("cpp")
-    (lines,) = blocks("text")
+    (lines,) = blocks("text", PAGE)
     for line in lines.splitlines():
         here = line.replace("build/cpp", str(folder / "build"))
         run(here.replace("/usr/local", str(folder / "prefix")), ROOT, "-Wpadded")

@@ -102,7 +102,7 @@ def test_documented_python_example_receives_events(
     host: LiveHost, tmp_path: Path, page: str, text: str
 ) -> None:
     script = tmp_path / "block.py"
-    script.write_text(f"port = {host.event_port}\n{text}")
+    script.write_text(text.replace("65002", str(host.event_port)))
     with (tmp_path / "out").open("w") as out:
         process = subprocess.Popen(
             [sys.executable, "-u", str(script)],

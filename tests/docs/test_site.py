@@ -3,27 +3,33 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from lxml import html
 
+from supvisors import client
+from tests.package.pages import steps
 from tools.docs_site import PATTERNS
 
 ROOT = Path(__file__).parents[2]
+#: The addresses that a browser requests without a click. `source` shows a repository's statistics.
+RESOURCES = "//@src | //@srcset | //@data | //link/@href | //a[@data-md-component='source']/@href"
+STYLE_RESOURCE = re.compile(r"""(?:url\(|@import)\s*["']?([^"')]+)""")
 
 
-@pytest.fixture
-def checkout(tmp_path: Path) -> Path:
+def copy_sources(directory: Path) -> Path:
     """Return a copy of the files that the site is built from."""
     for pattern in (*PATTERNS, "Makefile", "mkdocs.yml", "tools/docs_site.py"):
         for source in filter(Path.is_file, ROOT.glob(pattern)):
-            target = tmp_path / source.relative_to(ROOT)
+            target = directory / source.relative_to(ROOT)
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source, target)
-    return tmp_path
+    return directory
 
 
 def make_docs(checkout: Path) -> subprocess.CompletedProcess[str]:
@@ -32,16 +38,55 @@ def make_docs(checkout: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=checkout, capture_output=True, text=True, check=False)
 
 
-def test_site_builds_and_its_search_covers_every_page(checkout: Path) -> None:
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    checkout = copy_sources(tmp_path_factory.mktemp("site"))
     done = make_docs(checkout)
     assert done.returncode == 0, done.stderr
-    index = json.loads((checkout / "build/docs/search/search_index.json").read_text())
+    return checkout / "build/docs"
+
+
+def test_site_builds_and_its_search_covers_every_page(site: Path) -> None:
+    index = json.loads((site / "search/search_index.json").read_text())
     indexed = {entry["location"] for entry in index["docs"]}
     pages = {f"docs/{page.stem}.html" for page in (ROOT / "docs").glob("*.md")}
     assert pages <= indexed
 
 
-def test_link_to_a_missing_heading_fails_the_build(checkout: Path) -> None:
+def test_site_loads_nothing_from_other_servers(site: Path) -> None:
+    addresses: list[str] = []
+    for file in site.rglob("*.html"):
+        page = html.parse(file).getroot()
+        addresses += page.xpath(RESOURCES)
+        assert not page.find_class("mermaid"), "the theme would download Mermaid"
+    for file in site.rglob("*"):
+        if file.suffix in (".css", ".html", ".svg"):
+            addresses += STYLE_RESOURCE.findall(file.read_text())
+    assert "docs/images/failover.gif" in addresses
+    assert {address for address in addresses if re.match(r"(https?:)?//", address)} == set()
+
+
+def test_event_examples_have_a_tab_for_each_language(site: Path) -> None:
+    tabs = html.parse(site / "docs/event-port.html").getroot().find_class("tabbed-set")[0]
+    assert tabs.xpath(".//label/text()") == ["Python", "Java", "C++"]
+    assert len(tabs.find_class("highlight")) == 3
+
+
+def test_python_reference_has_every_exported_name(site: Path) -> None:
+    anchors = html.parse(site / "docs/python-reference.html").xpath("//@id")
+    assert {f"supvisors.client.{name}" for name in client.__all__} <= set(anchors)
+
+
+def test_tutorial_has_every_command_of_the_quick_start() -> None:
+    quick_start = (ROOT / "README.md").read_text().split("\n## Quick start")[1].split("\n## ")[0]
+    commands = [line for step in steps(quick_start) for line in step.script.splitlines()]
+    tutorial = (ROOT / "docs/tutorial.md").read_text()
+    assert commands
+    assert [command for command in commands if command not in tutorial] == []
+
+
+def test_link_to_a_missing_heading_fails_the_build(tmp_path: Path) -> None:
+    checkout = copy_sources(tmp_path)
     with (checkout / "docs/glossary.md").open("a") as page:
         page.write("\nSee [this](concepts.md#no-such-heading).\n")
     done = make_docs(checkout)

@@ -57,7 +57,7 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
     lines, commands = count_commands("".join([*set_up, kill]))
     assert lines <= 12
 
-    with three_empty_hosts(tmp_path) as hosts:
+    with three_empty_hosts(tmp_path, "dist") as hosts:
         alpha = hosts["alpha"]
         assert all(host.attempt("command -v python3")[0] for host in hosts.values())
 

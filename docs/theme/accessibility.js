@@ -1,0 +1,11 @@
+// Adds the labels and the keyboard access that the theme omits.
+addEventListener("load", () => {
+  const all = (selector) => document.querySelectorAll(selector);
+  document.querySelector(".md-search")?.setAttribute("aria-label", "Search");
+  // Copy buttons and nested menus would otherwise be landmarks with identical names.
+  for (const nav of all(".md-code__nav, .md-nav .md-nav")) {
+    nav.setAttribute("role", "group");
+    nav.removeAttribute("aria-expanded");
+  }
+  for (const scrollable of all(".md-typeset__scrollwrap, pre > code")) scrollable.tabIndex = 0;
+});
