@@ -326,9 +326,9 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
 
         Args:
             header: a message type, or `removed`.
-            first, last: the sequence numbers of the first and the last lost message. `last` is 0 if
-                it is unknown. If the events are no longer in the agent's journal, these are journal
-                record numbers.
+            first: the sequence number of the first lost message. If the events are no longer in the
+                agent's journal, `first` and `last` are journal record numbers.
+            last: the number of the last lost message, or 0 if it is unknown.
         """
         self._print_and_log("gap", {"header": header, "first": first, "last": last})
 
@@ -338,7 +338,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         Args:
             address: the host on which the events occurred.
             boot: the ID of that run of the host's supervisord.
-            first, last: the numbers of the first and the last lost event within that run.
+            first: the number of the first lost event within that run.
+            last: the number of the last lost event.
         """
         missed = {"address": address, "boot": boot, "first": first, "last": last}
         self._print_and_log("missed", missed)

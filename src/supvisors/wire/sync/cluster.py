@@ -47,7 +47,8 @@ class Cluster:
     Attributes:
         supvisors: the state of the cluster. It is None before the first snapshot, and if that
             header was not requested.
-        addresses, applications: statuses by name.
+        addresses: statuses by host name.
+        applications: statuses by name.
         processes: statuses by namespec (`group:name`).
         facts: details such as the exit code, by namespec. A process without details has no entry.
         health: the results of health checks, by namespec and then by host. There is no entry for
