@@ -4,8 +4,8 @@ addEventListener("load", () => {
   document.querySelector(".md-search")?.setAttribute("aria-label", "Search");
   // Copy buttons and nested menus would otherwise be landmarks with identical names.
   for (const nav of all(".md-code__nav, .md-nav .md-nav")) {
-    nav.setAttribute("role", "group");
-    nav.removeAttribute("aria-expanded");
+    nav.setAttribute("role", "none");
+    for (const name of ["aria-expanded", "aria-label", "aria-labelledby"]) nav.removeAttribute(name);
   }
   for (const scrollable of all(".md-typeset__scrollwrap, pre > code")) scrollable.tabIndex = 0;
 });
