@@ -135,9 +135,16 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bo
 
 
 def rolling_restart(
-    context: CommandContext, named: str, at_a_time: int, wait: bool, *, strategy: str | int = ""
+    context: CommandContext, named: str, at_a_time: int, wait: bool
 ) -> Deferred[bool]:
     """Restart running processes in batches of `at_a_time`, and abort if one fails."""
+    return restart_in_batches(context, named, "", at_a_time, wait)
+
+
+def restart_in_batches(
+    context: CommandContext, named: str, strategy: str | int, at_a_time: int, wait: bool
+) -> Deferred[bool]:
+    """Request a rolling restart. With a starting strategy, each process is placed again."""
     targets = _restartable(context, named)
     if at_a_time < 1:
         raise CommandRejectedError(

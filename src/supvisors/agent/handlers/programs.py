@@ -160,7 +160,7 @@ def _restart_request(
     _check_exclusive(rolling=rolling != 0, args=extra_args != "")
     if rolling:
         named = lookup.as_namespec(name)
-        return control.rolling_restart(context, named, rolling, wait, strategy=strategy)
+        return control.restart_in_batches(context, named, strategy, rolling, wait)
     if address:
         named = _processes(context, name, "--address")
         return control.restart_on_host(context, named, address, extra_args, wait)
