@@ -66,6 +66,7 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "level": ("debug", 30),
     "user": ("alice",),
     "at_a_time": (1, 2),
+    "count": (0, 1),
     "rolling": (0, 0, 1, 2),
     "here": (False, False, True),
     "seconds": (60,),
