@@ -206,6 +206,11 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
     since_s = min(cause.at_s for cause in found)
     if not is_blocking(slot) or _may_be_stopped(slot, found, since_s, at_s):
         return False
+    if not slot.rule.single and not any(
+        each.program == slot.program and each.host in slot.hosts and each.start_s <= at_s
+        for each in cluster.history.installations
+    ):
+        return False  # a host that has never had the program has no replica of it
     is_restart = all(
         cause.restarts
         or (
