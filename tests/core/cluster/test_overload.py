@@ -5,6 +5,8 @@ from __future__ import annotations
 import cProfile
 from dataclasses import replace
 
+import pytest
+
 from supvisors.bus.session import BusSession
 from supvisors.core.orchestration.hosts import Hosts
 from supvisors.core.protocol.inputs import HeartbeatReceived, NatsLink
@@ -81,3 +83,23 @@ def test_many_late_members_count_as_late_only_after_the_inactivity_timeout() -> 
     assert stage.core.snapshot()[0].hosts["m9"].state is HostState.REPORTING
     stage.seconds(2)
     assert stage.core.snapshot()[0].hosts["m9"].state is HostState.LATE
+
+
+@pytest.mark.parametrize("topology", [Topology.STAR, Topology.NATS])
+def test_failover_cannot_choose_a_member_that_failed_in_the_same_power_cut(
+    topology: Topology,
+) -> None:
+    stage = director(topology, 20)
+    stage.seconds(10)
+    for numbers in (range(10), range(10, 20)):  # NATS mode extends the timeout only once
+        first, *others = (f"m{number}" for number in numbers)
+        stage.silence(first)
+        stage.seconds(1)
+        stage.silence(*others)
+        for _ in range(15):
+            stage.seconds(1)
+            hosts = stage.core.snapshot()[0].hosts
+            if hosts[first].state is HostState.LOST:
+                break
+        assert hosts[first].state is HostState.LOST
+        assert not [name for name in others if hosts[name].accepts_starts]

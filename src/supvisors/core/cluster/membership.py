@@ -398,10 +398,16 @@ class Membership(Reachability):
         """Return whether a late member has not timed out yet, and many other hosts are late too.
 
         The usual cause is that this agent is behind with its messages. Evaluating the programs of
-        all these hosts again would increase that backlog.
+        all these hosts again would increase that backlog. This applies only if failover would wait
+        for all of them to time out. Otherwise it could choose one that has failed too.
         """
+        if not (self.is_held or self._may_hold()):
+            return False
         late = self.late & self._addresses.in_state(AddressState.RUNNING)
         return peer not in self.observers and self.is_reachable(peer) and self._are_many(len(late))
+
+    def _may_hold(self) -> bool:
+        return self._mass_s is not None and self._clock.now >= self._mass_s
 
     def _are_many(self, count: int) -> bool:
         return count > max(MASS_COUNT, MASS_SHARE * len(self._addresses))
@@ -413,7 +419,7 @@ class Membership(Reachability):
         """
         now = self._clock.now
         limit_s = self._limits.connect_s
-        if self._mass_s is None or now < self._mass_s or self.is_held:
+        if self.is_held or not self._may_hold():
             return
         connected = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
         late = (connected & self.late) - self.relayed
