@@ -80,6 +80,9 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
 
   const streams = useMemo(() => new LogStreams(on, render), [on]);
   const { buffer } = streams;
+  // Callbacks must read the lines through these references. Hooks keep the callbacks of earlier
+  // renders, which would otherwise keep the dropped lines in memory.
+  const visible = useRef<readonly Line[]>([]);
   const shown = useRef({ lines: [] as readonly Line[], dropped: 0, received: 0 });
   const resume = () => {
     setPaused(false);
@@ -108,17 +111,18 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
     [find, isRegex, streams],
   );
   useLayoutEffect(() => () => search?.stop(), [search]);
-  useLayoutEffect(() => search?.update(all), [search, all]);
+  useLayoutEffect(() => search?.update(shown.current.lines), [search, all]);
   useLayoutEffect(() => setAway(false), [search, level]);
 
   const filter = search?.problem ? undefined : search;
-  const lines = useMemo(() => {
+  visible.current = useMemo(() => {
     const levels = LEVELS.slice(LEVELS.indexOf(level));
-    if (!level && !filter) return all;
-    return all.filter(
+    if (!level && !filter) return shown.current.lines;
+    return shown.current.lines.filter(
       (line) => line.isNote || (levels.includes(line.level) && (!filter || filter.matchesOf(line))),
     );
   }, [all, level, filter, filter?.searchedKey]);
+  const lines = visible.current;
 
   // Processes of one application are labelled without its name.
   const prefix = `${namespecs[0]?.split(":")[0]}:`;
@@ -132,7 +136,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
 
   const notes = dropped ? 1 : 0;
   const row = (index: number) => {
-    const line = lines[index - notes];
+    const line = visible.current[index - notes];
     if (!line)
       return (
         <div class="log-row log-note" key="dropped">
@@ -241,7 +245,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
               press={() =>
                 download(
                   `${namespecs.length > 1 ? "merged" : namespecs[0]?.replace(":", "-")}.log`,
-                  asText(lines, dropped),
+                  asText(visible.current, dropped),
                 )
               }
             />

@@ -2,7 +2,7 @@
 import type { Output } from "../api/types";
 import { pluralize, printable } from "../state/format";
 import { AnsiDecoder, type Style, splitUnfinished } from "./ansi";
-import { classify, type Level } from "./structure";
+import { classify, type Level, TRACEBACK } from "./structure";
 
 export const LINE_CHARS_MAX = 4000;
 export const LINES_MAX = 50_000;
@@ -95,7 +95,10 @@ export class Source {
   private decoder = new AnsiDecoder();
   private unfinished = "";
   private open: Line | null = null;
+  /** A carriage return has arrived, so further text replaces the open line. */
+  private isReturned = false;
   private lastLevel: Level = "";
+  private isInTraceback = false;
   private obstacle = "";
   private behindChars = 0;
 
@@ -166,7 +169,9 @@ export class Source {
     const parts = finished.split(/\r?\n/);
     const last = parts.pop();
     for (const part of parts) {
-      this.lastLevel = this.extend(part).level;
+      const { text, level } = this.extend(part);
+      this.lastLevel = level;
+      this.isInTraceback = text.startsWith(TRACEBACK) || (this.isInTraceback && /^\s/.test(text));
       this.open = null;
     }
     if (last) this.open = this.extend(last);
@@ -178,16 +183,22 @@ export class Source {
   private extend(part: string): Line {
     let { text, truncatedChars, runs } = this.open ?? EMPTY;
     if (this.open) this.buffer.remove(this.open);
-    this.decoder.decode(part, (piece, style) => {
+    const add = (piece: string, style: Style | undefined) => {
+      if (this.isReturned) ({ text, truncatedChars, runs } = EMPTY);
+      this.isReturned = false;
       const fitting = piece.slice(0, LINE_CHARS_MAX - text.length);
       if (fitting && style !== runs.at(-1)?.style && runs.length < RUNS_MAX)
         runs = runs.concat({ start: text.length, style });
       text += fitting;
       truncatedChars += piece.length - fitting.length;
-    });
+    };
+    for (const [index, version] of part.split("\r").entries()) {
+      this.isReturned ||= index > 0;
+      this.decoder.decode(version, add);
+    }
     // A slice of the chunk would keep all of it in memory. This copies faster than `structuredClone`.
     text = ` ${text}`.slice(1);
-    const { level, isJson } = classify(text, this.lastLevel);
+    const { level, isJson } = classify(text, this.lastLevel, this.isInTraceback);
     const { address } = this;
     const content = { text, runs, truncatedChars, level, isJson, isNote: false };
     return this.buffer.append({ source: this, address, ...content });

@@ -178,3 +178,24 @@ test("a selection may contain wildcards, and names with commas", () => {
   const entries = parseSelection("web:two,a,b:c,,gone:x,web:*", (name) => names.includes(name));
   expect(expand(entries, names)).toEqual(["web:two", "a,b:c", "gone:x", "web:one"]);
 });
+
+test.each([
+  ["ERROR request failed", "error"],
+  ["WARNING retrying", "warning"],
+  ["starting", "error"],
+])("a traceback after '%s' has the level %s", (first, level) => {
+  const traceback = 'Traceback (most recent call last):\n  File "a.py"\n    if DEBUG:\n';
+  const chained = "\nDuring handling of the above exception, another exception occurred:\n\n";
+  const text = `${first}\n${traceback}KeyError: 'INFO'\n${chained}${traceback}db.Gone\nnext\n`;
+  const levels = logs(text).buffer.lines.map((line) => line.level);
+  expect(levels.slice(1)).toEqual([...Array(11).fill(level), ""]);
+});
+
+test("a carriage return replaces the line, wherever a chunk ends", () => {
+  const text = "\x1b[31m10 %\r50 %\r\x1b[Kdone\r\r\nnext\n";
+  for (let cut = 0; cut < text.length; cut++) {
+    const { buffer, texts } = logs(text.slice(0, cut), text.slice(cut));
+    expect(texts()).toEqual(["done", "next"]);
+    expect(buffer.lines[0]?.runs).toMatchObject([{ start: 0, style: { fg: "187, 0, 0" } }]);
+  }
+});

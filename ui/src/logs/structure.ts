@@ -19,6 +19,10 @@ const LEVEL = new RegExp(
   `\\b(${ANY.toUpperCase()})\\b|(?:\\[|level"?[=:] ?"?)(${ANY})\\b|^(${ANY}|Error|Warning):`,
 );
 const LEVEL_CHARS_MAX = 120;
+/** The first line of a Python traceback. Indented lines follow, and then the exception. */
+export const TRACEBACK = "Traceback (most recent call last):";
+/** Empty and indented lines, and those that join the exceptions of Python and Java. */
+const CONTINUATION = /^($|\s|During handling of the above|The above exception was|Caused by: )/;
 
 function parseObject(text: string): Record<string, unknown> | undefined {
   if (!text.startsWith("{") || !text.endsWith("}")) return;
@@ -29,8 +33,14 @@ function parseObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
-/** Returns a line's level. An indented line, as in a stack trace, has that of the line before. */
-export function classify(text: string, before: Level): { level: Level; isJson: boolean } {
+/** Returns a line's level. A stack trace has that of the line before it. */
+export function classify(
+  text: string,
+  before: Level,
+  isInTraceback = false,
+): { level: Level; isJson: boolean } {
+  if (isInTraceback || text.startsWith(TRACEBACK))
+    return { level: before || "error", isJson: false };
   const fields = parseObject(text);
   if (fields) {
     const name = fields.level ?? fields.severity ?? fields.levelname ?? fields["log.level"];
@@ -43,7 +53,7 @@ export function classify(text: string, before: Level): { level: Level; isJson: b
   }
   const [, upper, marked, leading] = LEVEL.exec(text.slice(0, LEVEL_CHARS_MAX)) ?? [];
   const level = BY_NAME.get((upper ?? marked ?? leading ?? "").toLowerCase());
-  return { level: level ?? (/^\s/.test(text) ? before : ""), isJson: false };
+  return { level: level ?? (CONTINUATION.test(text) ? before : ""), isJson: false };
 }
 
 /** A part of a JSON line, from `start` until the next token. */
