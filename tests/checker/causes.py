@@ -461,10 +461,23 @@ class Causes:
         switches = (cluster.drained[host] for host in sorted(hosts) if set(slot.hosts) - {host})
         return [drain for each in switches for drain in each.possibly_set(since_s, run.stopping_s)]
 
+    def _follows_kept_copies(self, slot: Slot, run: Run) -> set[ConciliationStrategy]:
+        """Return the strategies that have just chosen a home for a run's colocated application."""
+        cluster = self._cluster
+        return {
+            strategy
+            for member in (cluster.members(slot.application) if cluster.is_colocated(slot) else ())
+            for other in member.runs
+            if abs(other.stopping_s - run.stopping_s) <= cluster.deadlines.message_s
+            for strategy in conciliations(cluster, member, other)
+            if strategy in (ConciliationStrategy.SENICIDE, ConciliationStrategy.INFANTICIDE)
+        }
+
     def _other_stops(self, slot: Slot, run: Run) -> Iterator[Cause]:
         cluster = self._cluster
         at_s = run.stopping_s
         is_chosen = conciliations(cluster, slot, run) - {ConciliationStrategy.STOP}
+        is_chosen = is_chosen or self._follows_kept_copies(slot, run)
         if is_chosen or any(self._gives_way(slot, run, o) for o in rivals(cluster, slot, run)):
             yield Cause(Kind.CONFLICT, at_s)
         for fault in cluster.timeline.faults(FaultKind.ORPHANED, run.host):

@@ -666,6 +666,11 @@ MUTANTS = (
     Mutant(
         "placement", "apart_nodes", "slot.partner_on(cluster.node(name))", "slot.partner_on(name)"
     ),
+    Mutant("apart", "conflict_apart_one_doubled", "in taken)", "in ())"),
+    Mutant("apart", "conflict_apart_both_doubled", "len(active) == 1", "active"),
+    Mutant("homes", "conflict_colocated_no_complete_host", "in KEEPS_ONE_COPY", "in ()"),
+    Mutant("homes", "conflict_colocated_cannot_follow", "is_disabled or slot.unmet", "name == 0"),
+    Mutant("homes", "conflict_colocated_cannot_follow", "name in slot.candidates and not", "not"),
     Mutant("reconcile", "apart_nodes", "occupancy.add(slot, attempt.host)", "pass"),
     Mutant("reconcile", "apart_fewest_hosts_first", "_placement_order(each[1].slot)", "0"),
     Mutant(
@@ -974,8 +979,13 @@ MUTANTS = (
     Mutant("homes", "colocated_waits_for_self_fence", " or s.reason is Reason.FENCING", ""),
     Mutant("observe", "replaced_autostart_with_failover", "slot.rule.has_failover", "False"),
     Mutant("reconcile", "replaced_autostart_with_failover", "replaced if has_moved else ", ""),
-    Mutant("reconcile", "conflict_senicide", "copies = copies[:-1]", "pass"),
-    Mutant("reconcile", "conflict_infanticide", "copies = copies[1:]", "pass"),
+    Mutant("reconcile", "conflict_senicide", "copies[::-1] if", "copies if"),
+    Mutant(
+        "reconcile",
+        "conflict_infanticide",
+        "ConciliationStrategy.SENICIDE else copies\n",
+        "strategy else copies\n",
+    ),
     Mutant(
         "reconcile",
         "cluster_shutdown_waits_for_other_application",

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from supvisors.core.protocol.records import RunRecord
 from supvisors.core.reconciler.model import IN_PROGRESS, Application, Cluster, Outcome, Slot
 from supvisors.core.reconciler.status import next_attempt
 
@@ -45,3 +46,18 @@ class Occupancy:
                 self.add(slot, run.address)
                 held.add(slot.namespec)
         return held
+
+
+def first_apart(
+    cluster: Cluster, slot: Slot, copies: Sequence[RunRecord], slots: Iterable[Slot]
+) -> RunRecord:
+    """Return the first of a program's copies that shares no node with a partner, else the first.
+
+    A partner that has several active copies itself does not count, because it can still give way.
+    """
+    taken = set()
+    for other in slots if slot.rule.apart else ():
+        active = [run for run in other.live_runs if run.is_active]
+        if other.rule.apart == slot.rule.apart and len(active) == 1:
+            taken.add(cluster.node(active[0].address))
+    return min(copies, key=lambda run: cluster.node(run.address) in taken)

@@ -17,6 +17,7 @@ from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
     IN_PROGRESS,
+    KEEPS_ONE_COPY,
     Application,
     Cluster,
     Host,
@@ -32,6 +33,7 @@ from supvisors.core.reconciler.placement import (
     LOADING_MAX,
     best_host,
     eligible,
+    obstacle,
     pending_move,
     place_of,
     strategy_of,
@@ -116,6 +118,45 @@ def conflict_order(
     }
     sign = 1 if cluster.conciliation_strategy is ConciliationStrategy.SENICIDE else -1
     return sign * len(started_ms), min(filter(None, started_ms.values()), default=0), place
+
+
+def left_behind(
+    cluster: Cluster, application: Application, before: Sequence[Outcome], after: Sequence[Outcome]
+) -> list[tuple[int, Cause]]:
+    """Return the programs that must follow the others, after a strategy has chosen among copies.
+
+    If no place ran all programs, some have their only copy outside the chosen place. They restart
+    there, unless they could not start again.
+
+    Args:
+        before, after: the outcomes without and with the stops of the duplicates.
+
+    Returns:
+        for each program, its index in `after` and the cause for its stop.
+    """
+    causes = (
+        run.stop_requested
+        for old, new in zip(before, after, strict=True)
+        for run in new.slot.live_runs
+        if run.stop_requested and run not in old.slot.live_runs
+    )
+    cause = next((each for each in causes if each.strategy in KEEPS_ONE_COPY), None)
+    if cause is None:
+        return []
+    choose = max if cause.strategy == ConciliationStrategy.SENICIDE else min
+    kept = (run for outcome in after for run in outcome.slot.live_runs if run.is_active)
+    *_, home = choose(conflict_order(cluster, application, before, run) for run in kept)
+    hosts = _hosts_at(cluster, application, home)
+    return [
+        (index, cause)
+        for index, slot in enumerate(replace(outcome.slot, home=hosts) for outcome in after)
+        if after[index].status.state in (State.READY, State.STARTING)
+        and (active := [run for run in slot.live_runs if run.is_active])
+        and all(run.address not in hosts for run in active)
+        and all(cluster.host(run.address).state is HostState.REPORTING for run in active)
+        and not (slot.desired.is_disabled or slot.unmet or slot.rule.wait_exit)
+        and any(name in slot.candidates and not obstacle(cluster, slot, name) for name in hosts)
+    ]
 
 
 def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Outcome]) -> str:

@@ -31,6 +31,8 @@ PENDING_MAX: Final = 64
 PENDING_PER_HOST_MAX: Final = 16
 #: A failover may exceed these limits by this number, so that it never waits behind other starts.
 PENDING_RESERVE: Final = 8
+#: The conciliation strategies that choose one of the running copies.
+KEEPS_ONE_COPY: Final = (ConciliationStrategy.SENICIDE, ConciliationStrategy.INFANTICIDE)
 
 
 class HostState(StrEnum):

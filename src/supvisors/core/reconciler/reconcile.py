@@ -23,9 +23,10 @@ from supvisors.core.protocol.records import (
     RunRecord,
 )
 from supvisors.core.reconciler import cluster_end, homes, rounds
-from supvisors.core.reconciler.apart import Occupancy
+from supvisors.core.reconciler.apart import Occupancy, first_apart
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
+    KEEPS_ONE_COPY,
     OWN_FAILURES,
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
@@ -100,7 +101,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
         return Result(application.record, tuple(outcomes))
 
     # Steps 5 and 6: request stops, and assign new runs.
-    outcomes = [_resolve_conflict(cluster, application, each, outcomes) for each in outcomes]
+    outcomes = _resolve_conflicts(cluster, application, outcomes)
     outcomes = _stop_in_order(cluster, application, outcomes)
     outcomes = _stop_outdated(cluster, application, outcomes)
     planned, outcomes = _start(cluster, application, outcomes, occupancy)
@@ -464,6 +465,20 @@ def _request_stop(
     return replace(outcome, slot=slot)
 
 
+def _resolve_conflicts(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> list[Outcome]:
+    """Resolve the conflicts one by one, because each choice can depend on the earlier ones."""
+    result = list(outcomes)
+    for index, outcome in enumerate(outcomes):
+        result[index] = _resolve_conflict(cluster, application, outcome, result)
+    if application.rule.is_colocated:
+        for index, cause in homes.left_behind(cluster, application, outcomes, result):
+            outcome = _request_stop(cluster, result[index], result[index].slot.live_runs, cause)
+            result[index] = replace(outcome, status=Status(State.RELOCATING, cause=cause))
+    return result
+
+
 def _resolve_conflict(
     cluster: Cluster, application: Application, outcome: Outcome, outcomes: Sequence[Outcome]
 ) -> Outcome:
@@ -494,10 +509,9 @@ def _resolve_conflict(
     copies.sort(key=lambda run: (slot.started_ms.get(run.address, 0), run.address))
     if application.rule.is_colocated:
         copies.sort(key=lambda run: homes.conflict_order(cluster, application, outcomes, run))
-    if strategy is ConciliationStrategy.SENICIDE:
-        copies = copies[:-1]
-    elif strategy is ConciliationStrategy.INFANTICIDE:
-        copies = copies[1:]
+    if strategy in KEEPS_ONE_COPY:
+        preferred = copies[::-1] if strategy is ConciliationStrategy.SENICIDE else copies
+        copies.remove(first_apart(cluster, slot, preferred, (each.slot for each in outcomes)))
     cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
     return _request_stop(cluster, outcome, copies, cause)
 
