@@ -53,7 +53,8 @@ def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report)
     attempts = 0
     pauses_s: dict[str, float] = {}  # after each failure since the last attempt, by host
     for previous, run in pairwise(slot.runs):
-        is_retry = previous.has_failed and causes.is_retry(run) and not _is_reset(slot, previous)
+        is_reset = _is_reset(causes, slot, previous)
+        is_retry = previous.has_failed and causes.is_retry(run) and not is_reset
         if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
             attempts = 0
             pauses_s.clear()
@@ -76,9 +77,10 @@ def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report)
             report.add(violation, partition(cluster, run.start_s, run.host))
 
 
-def _is_reset(slot: Slot, run: Run) -> bool:
-    """Return whether a start command has reset the back-off while a run was failing to start."""
-    return run.ending is Ending.START_FAILED and any(
+def _is_reset(causes: Causes, slot: Slot, run: Run) -> bool:
+    """Return whether a start command has reset the back-off by taking over an attempt."""
+    is_attempt = run.ending is Ending.START_FAILED or causes.is_retry(run)
+    return is_attempt and any(
         command.action in (Action.START, Action.START_APPLICATION)
         and run.start_s < command.issued_s < run.end_s
         for command in slot.commands
