@@ -10,7 +10,7 @@ import pytest
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.protocol.inputs import Input, MasterRequest, RecoverQuorum
 from supvisors.core.protocol.messages import Request, RequestAction
-from supvisors.core.protocol.outputs import CompleteRequest, Output
+from supvisors.core.protocol.outputs import CompleteRequest, LogEntry, Output
 from supvisors.core.protocol.records import DIRECTORS_KEY
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
 from tests.checker.history import NEVER
@@ -197,6 +197,29 @@ def test_director_that_missed_two_changes_learns_them(topology: Topology) -> Non
     assert cluster.change("omega", "demote", "alpha") == ""
     cluster.hosts["gamma"].start_agent()
     cluster.check("beta", "gamma", "delta", "omega")
+
+
+def test_demoted_director_discards_a_disable_that_no_master_has_received() -> None:
+    cluster = ChangingCluster(Topology.STAR)
+    assert cluster.change("alpha", "promote", "delta") == ""
+    assert cluster.change("delta", "enable", "shop:db") == ""  # this one is delivered
+    others = [name for name in NAMES if name != "delta"]
+    links = [link for name in others for link in ((name, "delta"), ("delta", name))]
+    cluster.conditions.cut(links)
+    cluster.pass_time(12.0)
+    assert cluster.change("alpha", "demote", "delta") == ""
+    assert cluster.change("delta", "disable", "shop:db") == ""
+
+    def is_disabled() -> bool:
+        programs = cluster.hosts["delta"].plugin_files.instructions.programs
+        return any(each.is_disabled for each in programs)
+
+    cluster.wait(is_disabled)
+    cluster.conditions.restore(links)
+    cluster.wait(lambda: not is_disabled())
+    entries = [each for each in cluster.outputs if isinstance(each, LogEntry)]
+    discarded = [dict(each.facts) for each in entries if each.code == "command_discarded"]
+    assert discarded == [{"command": "disable", "name": "shop:db"}]
 
 
 def test_outdated_director_learns_the_new_directors_from_hosts_named_in_the_lease() -> None:

@@ -80,6 +80,13 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "command_overridden": _Template(
         "operator", "{name}", "'{command}' has no effect", "overridden by the later '{by}'"
     ),
+    "command_discarded": _Template(
+        "operator",
+        "{name}",
+        "'{command}' was discarded, so repeat it if it is still needed",
+        "this host was demoted before a master had received it",
+        is_failure=True,
+    ),
     "plan_began": _Template("plan", "{who}", "{verb} began", "{why}"),
     "plan_ended": _Template("plan", "{who}", "{verb} finished", "{why}"),
     "plan_failed": _Template("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),

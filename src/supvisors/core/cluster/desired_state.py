@@ -214,12 +214,12 @@ class DesiredStates:
             self._merge(self._shareable(record))
 
     def delete(self, key: Key) -> None:
-        """Drop the record of a program or application that no longer exists."""
+        """Drop a record, usually because its program or application no longer exists."""
         _, name, address = key
         program = self._records.pop(key).scale.subject
         if program and all(each.scale.subject != program for each in self._records.values()):
             del self.counts[program]
-        if address:
+        if name and address:
             self._replicas[name].remove(address)
             if not self._replicas[name]:
                 del self._replicas[name]
@@ -228,6 +228,29 @@ class DesiredStates:
         self._is_file_outdated |= self._in_file.pop(key, None) is not None
         self._changed[key] = None
         self.affected.add(name)
+
+    def discard_undelivered(self, confirmed: Iterable[DesiredState]) -> list[Cause]:
+        """As a member, drop and return the commands that this host accepted and the master lacks.
+
+        A director accepts a stop without a master. If it is demoted before it has delivered that
+        stop, no director accepts it any more, and this host must not go on enforcing it alone.
+
+        Args:
+            confirmed: the master's records for this host; see `for_member`.
+        """
+        known = {record.key: record for record in confirmed}
+        discarded = []
+        for key in filter(self._records.__contains__, self._keys_for(self._local_address)):
+            own = self._records[key]
+            # The master never gets the text of arguments that must stay on this host.
+            record = replace(known.get(key) or DesiredState(*key[1:]), arguments=own.arguments)
+            pairs = zip(own.causes, record.causes, strict=True)
+            missing = [mine for mine, its in pairs if mine.timestamp > its.timestamp]
+            if undelivered := [cause for cause in missing if cause.accepted_by == self._local]:
+                discarded += undelivered
+                self.delete(key)
+                self._merge(record)
+        return list(dict.fromkeys(discarded))
 
     def apply_pattern_stops(self, applications: Iterable[str]) -> None:
         """As the master, extend a `stop --all` to the applications whose names it did not know.
@@ -368,18 +391,19 @@ class DesiredStates:
             the records for the member and its programs, and the locations of those programs that
             are assigned to other hosts.
         """
+        records = (self._records[key] for key in self._keys_for(member) if key in self._records)
+        known = (self.locations.get(each.namespec) for each in self._processes.known_to(member))
+        elsewhere = (each for each in known if each is not None and each.address != member.name)
+        return tuple(map(self._shareable, records)), tuple(elsewhere)
+
+    def _keys_for(self, member: Address) -> Iterable[Key]:
+        """Return the keys of all records that can apply to a host or to its programs."""
         keys: dict[Key, None] = {("desired", "", member.name): None}
-        locations = []
         for process in self._processes.known_to(member):
-            name = process.namespec
             keys["desired", process.group, ""] = None
-            keys["desired", name, ""] = None
-            keys["desired", name, member.name] = None
-            location = self.locations.get(name)
-            if location is not None and location.address != member.name:
-                locations.append(location)
-        records = (self._records[key] for key in keys if key in self._records)
-        return tuple(map(self._shareable, records)), tuple(locations)
+            keys["desired", process.namespec, ""] = None
+            keys["desired", process.namespec, member.name] = None
+        return keys
 
 
 def overridden(before: DesiredState, after: DesiredState) -> Cause | None:

@@ -128,6 +128,14 @@ class MemberState:
         is_complete = (
             snapshot.tap_boot == self._local.stream.boot and snapshot.tap_seq >= self._listed_seq
         )
+        for cause in desired.discard_undelivered(snapshot.desired) if is_complete else ():
+            self._outbox.note(
+                "command discarded, because this host was demoted before a master had received it",
+                ("command", cause.kind.value),
+                ("name", cause.subject or cause.address),
+                level="warn",
+                code="command_discarded",
+            )
         version = snapshot.tap_number or 0
         self._received = (response.incarnation, version) if is_complete else _NOTHING
         self._requested = _NOTHING

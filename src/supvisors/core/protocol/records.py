@@ -110,9 +110,14 @@ class Cause:
     count: Count = 0
 
     @property
+    def accepted_by(self) -> str:
+        """The director whose agent accepted the command, or '' for an event."""
+        return self.request.rpartition("#")[0]
+
+    @property
     def issued_at(self) -> str:
         """The host at which the operator gave the command, or '' for an event."""
-        return self.console or self.request.rpartition("#")[0]
+        return self.console or self.accepted_by
 
 
 #: The causes that start an application from the beginning. A required program that has failed
