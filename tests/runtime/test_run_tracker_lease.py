@@ -63,6 +63,28 @@ def test_program_is_still_self_fenced_if_the_lease_is_renewed_after_it_expired()
     assert host.runs.take_fenced() == [DB]
 
 
+def test_renewals_that_waited_for_a_busy_supervisord_count_from_their_arrival() -> None:
+    host = Host().running()
+    host.now_s = 145.0
+    host.runs.renew(114.0, arrived_s=115.0)
+    host.runs.renew(129.0, arrived_s=130.0)
+    assert host.runs.take_fenced() == []
+    host.now_s = 160.0
+    host.runs.renew(148.0, arrived_s=149.0)  # the lease ended at that moment
+    assert host.runs.take_fenced() == [DB]
+
+
+def test_autorestart_of_another_program_does_not_fence_before_the_renewals_are_read() -> None:
+    host = Host().running()
+    assert host.runs.autostart("shop:web") is None
+    host.runs.running("shop:web")
+    assert host.runs.exited("shop:web", is_expected=False, autorestarts=True)
+    host.now_s = 125.0
+    assert host.runs.respawn("shop:web")
+    host.runs.renew(114.0, arrived_s=115.0)
+    assert host.runs.take_fenced() == []
+
+
 def test_start_command_sent_before_the_lease_expired_is_rejected_under_the_next_lease() -> None:
     host = Host()
     host.runs.renew(99.0)

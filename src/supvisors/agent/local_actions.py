@@ -14,10 +14,10 @@ from typing import Final, Protocol, get_args
 from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
-from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.protocol.inputs import Input, LocalResult
 from supvisors.core.protocol.messages import MaintenanceAction
 from supvisors.core.protocol.outputs import RunLocal
+from supvisors.domain.runs import COMMAND_TIMEOUT_S
 from supvisors.system.log import LEVELS, Log
 
 NS_PER_S: Final = 1_000_000_000
@@ -119,7 +119,7 @@ class LocalActions:
 
 def _arguments(call: RunLocal) -> dict[str, object]:
     """Return the keyword arguments that the plugin expects for an action."""
-    arguments: dict[str, object] = {"until_ns": _now_ns() + TIMEOUT_S * NS_PER_S}
+    arguments: dict[str, object] = {"until_ns": _now_ns() + COMMAND_TIMEOUT_S * NS_PER_S}
     if call.namespec:
         arguments["namespec"] = call.namespec
     if call.action in ("start", "stop"):

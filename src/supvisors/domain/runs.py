@@ -112,6 +112,8 @@ CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST}
 PROGRAMS_MAX: Final = 10_000
 #: How many programs one host may report, which includes removed ones.
 REPORTS_MAX: Final = 2 * PROGRAMS_MAX
+#: How long a supervisord has to acknowledge a command, from when its agent has sent it.
+COMMAND_TIMEOUT_S: Final = 5
 #: The longest `self_fence`.
 SELF_FENCE_MAX_S: Final = 3600
 #: A service leaves a host after this many consecutive failures there.

@@ -15,7 +15,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
-from supvisors.domain.runs import CheckOutcome, RunCommand
+from supvisors.domain.runs import COMMAND_TIMEOUT_S, CheckOutcome, RunCommand
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.config_hook import (
     check_command,
@@ -63,7 +63,7 @@ class SupervisorActions:
             "start": self._start,
             "stop": self._stop,
             "cancel": self._cancel,
-            "renew": lambda since_s: self._tracker.renew(float(since_s)),
+            "renew": self._renew,
             "tail": self._tail,
             "execution": self._describe_execution,
             "check": self._record_check,
@@ -81,6 +81,7 @@ class SupervisorActions:
 
         A request is rejected after its deadline `until_ns`, on the clock of `monotonic_ns`. This
         keeps a supervisord that was suspended from executing stale commands when it resumes.
+        A renewal of the lease is never stale, because it applies as of the time when it was sent.
 
         Returns:
             `{"type": "done", "id": …}`. A failure adds `fault` (a name in Supervisor's `Faults`)
@@ -93,7 +94,9 @@ class SupervisorActions:
             if action is None:
                 raise RPCError(Faults.UNKNOWN_METHOD, str(request.get("do")))
             until_ns = request.get("until_ns")
-            if until_ns is not None and monotonic_ns() > until_ns:
+            if action == self._renew:
+                arguments["until_ns"] = until_ns
+            elif until_ns is not None and monotonic_ns() > until_ns:
                 raise RPCError(
                     Faults.FAILED,
                     "the request expired before supervisord read it; supervisord was blocked or "
@@ -134,6 +137,9 @@ class SupervisorActions:
                 hooks.causes.set_cause(cause)  # this cancels the restart of an unhealthy process
             elif was_active or command is None:
                 self._rpc.stopProcess(namespec, False)
+
+    def _renew(self, since_s: float, until_ns: int) -> None:
+        self._tracker.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
 
     def _cancel(self, namespec: str, run: Any) -> None:
         self._tracker.cancel(namespec, command_from_json(run))

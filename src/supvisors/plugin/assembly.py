@@ -55,6 +55,7 @@ class Assembly:
             guard,
             config_hook.BOOT,
             lambda: self._commands() is not None,
+            self._read_commands,
             self._pid_table.usable_directory,
             self._forward_trigger,
         )
@@ -180,6 +181,10 @@ class Assembly:
 
     def _commands(self) -> CommandConnection | None:
         return self._listener.commands if self._listener is not None else None
+
+    def _read_commands(self) -> None:
+        if (commands := self._commands()) is not None:
+            commands.handle_read_event()
 
     def _send_newest(self) -> None:
         if self._listener is not None:

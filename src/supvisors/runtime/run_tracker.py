@@ -245,7 +245,7 @@ class RunTracker:
             return Rejection.STOPPED
         if command.self_fence_s not in (0, self.instruction(namespec).self_fence_s):
             return Rejection.OTHER_RULES
-        if command.self_fence_s and self._has_expired(command.self_fence_s):
+        if command.self_fence_s and self._has_expired(command.self_fence_s, self._monotonic_s()):
             return Rejection.NO_LEASE
         run = Run(
             self.incarnation,
@@ -306,7 +306,8 @@ class RunTracker:
 
         If the result is False, the run has ended.
         """
-        self._fence_expired()
+        if namespec in self._leased:
+            self._fence_expired(self._monotonic_s())
         since_s = self._silent_since_s
         is_alone = since_s is not None and self._monotonic_s() >= since_s + MASTER_WAIT_S
         if is_alone and self._is_connected() and not self.instruction(namespec).self_fence_s:
@@ -398,7 +399,7 @@ class RunTracker:
 
     # --- self-fencing ----------------------------------------------------------------------
 
-    def renew(self, since_s: float) -> None:
+    def renew(self, since_s: float, arrived_s: float = math.inf) -> None:
         """Renew the lease, the master's permission for this host to run `self_fence` programs.
 
         A run whose lease has already expired must still stop. A start that was issued before the
@@ -407,16 +408,16 @@ class RunTracker:
 
         Args:
             since_s: when the heartbeat that renews the lease was sent. The lease counts from then.
+            arrived_s: when the agent received the renewal, if that was earlier than now. The lease
+                has no gap merely because supervisord was too busy to read its renewals.
         """
-        self._fence_expired()
-        expired = [
-            each
-            for each in self._instructions.values()
-            if each.self_fence_s and self._has_expired(each.self_fence_s)
-        ]
-        self._renewed_s = max(self._renewed_s, min(since_s, self._monotonic_s()))
+        now_s = min(arrived_s, self._monotonic_s())
+        self._fence_expired(now_s)
+        fenced = (each for each in self._instructions.values() if each.self_fence_s)
+        expired = [each for each in fenced if self._has_expired(each.self_fence_s, now_s)]
+        self._renewed_s = max(self._renewed_s, min(since_s, now_s))
         for each in expired:
-            if not self._has_expired(each.self_fence_s):
+            if not self._has_expired(each.self_fence_s, now_s):
                 report = self.report(each.namespec)
                 self._put(replace(report, highest_run_id=report.highest_run_id + 1))
 
@@ -433,20 +434,19 @@ class RunTracker:
 
         The caller must stop their processes.
         """
-        self._fence_expired()
+        self._fence_expired(self._monotonic_s())
         fenced = self._fenced
         self._fenced = []
         return fenced
 
-    def _has_expired(self, self_fence_s: int) -> bool:
-        return self._monotonic_s() >= self._renewed_s + self_fence_s
+    def _has_expired(self, self_fence_s: int, now_s: float) -> bool:
+        return now_s >= self._renewed_s + self_fence_s
 
-    def _fence_expired(self) -> None:
-        if self._leased and self._has_expired(min(self._leased.values())):
-            for namespec, self_fence_s in list(self._leased.items()):
-                if self._has_expired(self_fence_s):
-                    self._end(namespec, Phase.FENCED)
-                    self._fenced.append(namespec)
+    def _fence_expired(self, now_s: float) -> None:
+        for namespec, self_fence_s in list(self._leased.items()):
+            if self._has_expired(self_fence_s, now_s):
+                self._end(namespec, Phase.FENCED)
+                self._fenced.append(namespec)
 
     # --- what happens to the process -------------------------------------------------------
 

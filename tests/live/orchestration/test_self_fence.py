@@ -76,6 +76,17 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
     scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
 
 
+def test_busy_supervisord_keeps_a_program_whose_lease_its_agent_has_kept_renewing(
+    scenario: Scenario,
+) -> None:
+    host = start(scenario, "gamma,beta,alpha", 6, namespaces=False)
+    scenario.hosts.signal_supervisord(host, signal.SIGSTOP)  # like a start of many processes
+    pause(8.0)
+    scenario.hosts.signal_supervisord(host, signal.SIGCONT)
+    scenario.assert_never(lambda: scenario.recorded("stopping", DB), "it is not fenced", 3.0)
+    assert scenario.starts(DB) == 1
+
+
 @pytest.mark.long("live-long")
 def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_program(
     scenario: Scenario,

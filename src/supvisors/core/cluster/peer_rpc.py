@@ -22,10 +22,9 @@ from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
-from supvisors.domain.runs import RunCommand
+from supvisors.domain.runs import COMMAND_TIMEOUT_S, RunCommand
 
-#: How long a supervisord has to acknowledge a command.
-TIMEOUT_S: Final = 5
+TIMEOUT_S: Final = COMMAND_TIMEOUT_S
 #: The timeout for a configuration check, which runs in a separate process.
 CHECK_TIMEOUT_S: Final = 30
 #: The delay before a retry, after a `not_yet` rejection or without a response.

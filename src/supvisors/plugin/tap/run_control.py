@@ -98,6 +98,7 @@ class RunControl:
 
     Args:
         is_connected: returns whether the agent is connected.
+        read_commands: performs the agent's commands that have arrived.
         notify_directory: returns the directory for notify sockets, or '' if there is none.
         on_trigger: called with the namespec of a process whose watchdog must be evaluated now.
     """
@@ -107,6 +108,7 @@ class RunControl:
         guard: Guard,
         incarnation: str,
         is_connected: Callable[[], bool],
+        read_commands: Callable[[], None],
         notify_directory: Callable[[], str],
         on_trigger: Callable[[str], None],
     ) -> None:
@@ -121,6 +123,7 @@ class RunControl:
         self._configs: object = None
         self._rereads = 0
         self._fence_due_s: float | None = None
+        self._read_commands = read_commands
         self._notify_directory = notify_directory
         self._on_trigger = on_trigger
         #: The processes that were stopped for being UNHEALTHY, and have not been spawned again.
@@ -193,6 +196,8 @@ class RunControl:
 
         Also schedule a wake-up of the loop for the next expiry.
         """
+        if (due_s := self.tracker.fence_due_s) is not None and due_s <= _lease_clock_s():
+            self._read_commands()  # renewals may have arrived during a long loop iteration
         for namespec in self.tracker.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
         due_s = self.tracker.fence_due_s
