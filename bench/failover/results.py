@@ -47,7 +47,7 @@ TABLES = (
     (Measure.CRASH, Measure.HANG, Measure.COLD, Measure.PAUSE, Measure.CPU, *MEMORY),
     (Measure.DURATION, *FALSE_ALARMS, Measure.SILENCE, Measure.BATCHES),
 )
-#: Each goal has a cluster of ours, a peer, the measures, and the highest ratio of the medians.
+#: Each goal has a Supvisors cluster, a peer, the measures, and the highest ratio of the medians.
 RATIOS = (
     ("supvisors-fast", "pacemaker-fast", POWER_CUTS, 0.5),
     ("supvisors-fast", "nomad-fast", POWER_CUTS, 1),

@@ -21,7 +21,7 @@ from tests.live.members import PROCESSES
     ids=["nats", "star"],
 )
 def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star: bool) -> None:
-    with launched(tmp_path / "site", Shape(23, is_star)) as cluster:
+    with launched(tmp_path / "cluster", Shape(23, is_star)) as cluster:
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
         reported = cluster.produce_events(rate=200, seconds=0.5)
         assert sum(map(len, reported.values())) == 100
@@ -35,7 +35,7 @@ def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star
 
 @pytest.mark.long("live-long")
 def test_rules_start_more_processes_than_the_limit_of_pending_commands(tmp_path: Path) -> None:
-    with launched(tmp_path / "site", Shape(23, is_managed=True)) as cluster:
+    with launched(tmp_path / "cluster", Shape(23, is_managed=True)) as cluster:
         assert len(cluster.members) * PROCESSES > 2 * PENDING_MAX
         cluster.wait_starts(TIMEOUT_S)
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
@@ -46,7 +46,7 @@ def test_rules_start_more_processes_than_the_limit_of_pending_commands(tmp_path:
 
 @pytest.mark.long("live-long")
 def test_overloaded_master_admits_all_hosts_and_keeps_its_lease(tmp_path: Path) -> None:
-    with launched(tmp_path / "site", Shape(120, is_managed=True)) as cluster:
+    with launched(tmp_path / "cluster", Shape(120, is_managed=True)) as cluster:
         wait_for(lambda: cluster.logged("master changed master=") >= 3, cluster.summary)
         pid = cluster.directors[cluster.master()].agent_pid()
         for _ in range(120):  # it may run for a tenth of 24 s

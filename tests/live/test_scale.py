@@ -39,9 +39,9 @@ WORKERS = [f"{number}-queue" for number in range(8, 14)]
 
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    options = "cluster = star\ndirectors = hub\nconsoles = desk"
+    options = "cluster = star\ndirectors = alpha\nconsoles = beta"
     directory = tmp_path_factory.mktemp("scale")
-    with managed(directory, RULES, options, PROGRAMS, names=("hub", "desk")) as cluster:
+    with managed(directory, RULES, options, PROGRAMS, names=("alpha", "beta")) as cluster:
         cluster.start()
         wait_for(lambda: len(pids(cluster)) == len(WORKERS))
         yield cluster
@@ -55,18 +55,18 @@ def pids(hosts: Cluster) -> dict[str, int]:
 
 
 def cli(hosts: Cluster, line: str, status: int = 0) -> str:
-    done = run(*line.split(), "-c", hosts.by_name["desk"].conf)
+    done = run(*line.split(), "-c", hosts.by_name["beta"].conf)
     assert done.returncode == status, done.stderr
     return done.stdout + done.stderr
 
 
 def wait_healthy(hosts: Cluster, count: int) -> None:
     def is_healthy() -> bool:
-        status = hosts.status("hub")
+        status = hosts.status("alpha")
         copies = status["application_copies"]["shop"]
         return (status["cluster_health"], *copies.values()) == ("Healthy", count, count)
 
-    wait_for(is_healthy, lambda: str(hosts.status("hub")))
+    wait_for(is_healthy, lambda: str(hosts.status("alpha")))
 
 
 def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: Cluster) -> None:
@@ -79,11 +79,11 @@ def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: Cluster) -> None:
         wait_healthy(hosts, count)
     assert "scale shop:worker 2" in cli(hosts, "status")
     assert "2 of 6" in cli(hosts, "why shop:8-queue")
-    assert not hosts.by_name["desk"].rpc().supvisors.start_programs("shop")["changed"]
+    assert not hosts.by_name["beta"].rpc().supvisors.start_programs("shop")["changed"]
 
 
 def test_bad_input_is_rejected_with_the_fix(hosts: Cluster) -> None:
-    api = hosts.by_name["desk"].rpc().supvisors
+    api = hosts.by_name["beta"].rpc().supvisors
     api.scale("shop:worker", 2)
     before = pids(hosts)
     for signed in ("+1", "-1"):
@@ -96,14 +96,14 @@ def test_bad_input_is_rejected_with_the_fix(hosts: Cluster) -> None:
     ):
         with pytest.raises(Fault, match=fix):
             api.scale(name, count)
-    for start in (api.start_programs, hosts.by_name["hub"].rpc().supervisor.startProcess):
+    for start in (api.start_programs, hosts.by_name["alpha"].rpc().supervisor.startProcess):
         with pytest.raises(Fault, match="supvisors scale shop:worker N"):
             start("shop:13-queue")
     assert pids(hosts) == before
 
 
 def test_the_count_survives_a_stop_and_a_power_cut_despite_autostart(hosts: Cluster) -> None:
-    api = hosts.by_name["desk"].rpc().supvisors
+    api = hosts.by_name["beta"].rpc().supvisors
     api.stop_programs("shop:*")
     assert "shop:8-queue" in api.scale("shop:worker", 1)["notes"][0]
     assert not pids(hosts)
