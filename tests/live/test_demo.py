@@ -123,7 +123,8 @@ def test_demo_shows_all_kinds_of_programs_and_exits_after_its_time_limit(
         r"supvisors .*OPERATION",
         r"address +alpha +RUNNING",
         r"process +station:camera +RUNNING",
-        r"event +office:printer +FATAL",
+        r"process +office:printer +STOPPED",
+        r">>> +the cluster is Healthy",
         LOADED,
         r"event +office:reports +RUNNING",
         r"event +office:reports +STOPPED",
@@ -144,7 +145,7 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
     in_order = (
         r">>> +shop:web_1 and shop:web_2 cannot start until the database passes",
         r">>> +the database is ready, so Supvisors has started shop:web_1 and shop:web_2",
-        r"event +office:reports +STOPPED",
+        r">>> +the cluster is Healthy",
         r">>> +the demo kills beta",
         r"address +beta +SILENT",
         r">>> +shop:database now runs on gamma",
@@ -152,9 +153,12 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
         r">>> +the database is ready, so Supvisors has started shop:web_2",
         r">>> +the demo brings beta back",
         r"address +beta +RUNNING",
+        r"event +office:reports +STOPPED",
         r"supvisors .*CONCILIATION",
         r">>> +the demo has resolved the conflict",
+        r">>> +the cluster is Healthy",
     )
+    demo.check_order("the demo kills beta", "the cluster is Degraded", "now runs on gamma")
     demo.check_order(*in_order)
     demo.check_order(r"supvisors .*OPERATION", r"event +office:reports +STOPPED")
     for host in ("beta", "gamma"):
@@ -175,6 +179,15 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
     demo.check_ends_soon()
     assert len(pids) > 10
     assert "Traceback" not in demo.text()
+
+
+def test_demo_without_a_browser_shows_the_failover_within_30_s(
+    tmp_path: Path, demos: list[Demo]
+) -> None:
+    demo = Demo(tmp_path, has_page=True)
+    demos.append(demo)
+    wait_for(lambda: demo.has("shop:database now runs on gamma"), demo.text, timeout_s=30)
+    demo.check_order("the cluster is Healthy", "the demo kills beta", "the cluster is Degraded")
 
 
 def test_demo_in_nats_mode_starts_a_member_and_cleans_up_when_killed(

@@ -15,7 +15,7 @@ import pytest
 from playwright.sync_api import Browser, BrowserContext, expect
 
 from tests.architecture.tree import ROOT
-from tests.cli.harness import COMMAND
+from tests.cli.harness import COMMAND, run
 from tests.cli.top.harness import terminal
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
@@ -74,7 +74,9 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         )
     try:
         made = RunningDemo(process, directory / "output")
-        made.find("all demo steps are done")
+        made.find("the cluster is Healthy\n.*all demo steps are done.*start office:printer")
+        failed = run("start", "office:printer", "-c", made.find(r" -c (\S+)"))
+        assert failed.returncode == 1, failed
         yield made
     finally:
         with suppress(ProcessLookupError):
@@ -86,7 +88,6 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
     assert "skips a step" not in demo.output.read_text()
-    assert "Look at 'Problems'" in demo.output.read_text()
     page = context.new_page()
     page.goto(demo.find(r"opens (file:\S+)\n"), wait_until="commit")
 
@@ -101,7 +102,7 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     narration = page.get_by_role("region", name="Demo")
     expect(narration).to_contain_text("all demo steps are done")
     narration.get_by_role("button", name="Previous message").click()
-    expect(narration).to_contain_text("resolved the conflict")
+    expect(narration).to_contain_text("the cluster is Healthy")
     narration.get_by_role("button", name="Hide the narration").click()
     expect(narration).to_have_count(0)
     # What is wrong?
@@ -206,7 +207,7 @@ def test_clicking_a_truncated_name_does_not_scroll_its_cell(
 def test_availability_bars_show_how_each_application_fared(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
-    """The shop lost its required database for seconds, and the office has a broken printer."""
+    """The shop lost its database for seconds, and the office has a broken printer."""
     tab = Tab(context, demo.link, "applications")
     for name, status in (("supvisors_http", "healthy"), ("office", "(down|degraded)")):
         bar = tab.row(name).get_by_role("img", name=re.compile(f"^Last 24 hours: {status} "))
@@ -214,6 +215,8 @@ def test_availability_bars_show_how_each_application_fared(
         expect(bar.locator("> * > *").last).to_be_visible()
     expect(tab.row("supvisors_http")).to_contain_text("100 %")
     tab.go("application?name=shop")
+    expect(tab.main).to_contain_text(re.compile("last 24 hours: degraded [1-9].*healthy"))
+    tab.go("application?name=office")
     expect(tab.main).to_contain_text(re.compile("Availability, last 24 hours: down [1-9].*healthy"))
     expect(tab.main.locator(".availability .down").first).to_be_visible()
     expect(tab.main.locator(".availability")).to_have_text(re.compile(r"^\d\d?(\.\d+)? %$"))

@@ -30,7 +30,7 @@ from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
 from supvisors.cli.demo.servers import PROGRAM, find_server
 from supvisors.cli.demo.shop import NARRATION_FILE, add_token, configure_shop
-from supvisors.cli.demo.tour import BROWSER_WAIT_PAUSES, DEMO_USER, STEP_TIMEOUT_S, DemoTour
+from supvisors.cli.demo.tour import DEMO_USER, STEP_TIMEOUT_S, DemoTour
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
@@ -75,7 +75,7 @@ def demo(
     """Run a temporary demo cluster on this machine.
 
     Each host is a real supervisord with a Supvisors agent and sample programs. In the web UI, you
-    watch the demo stop a program, kill a host so that its database moves to another host, and
+    watch the demo kill a host so that its database moves to another host, stop a program, and
     resolve a conflict caused by a program that runs twice. The database needs a few seconds to
     become ready, and the web servers wait for it, both at the start and after the failover.
 
@@ -145,10 +145,8 @@ async def _tour_in_web_ui(
         await _wait_for_agent(tour, running)  # the link must work as soon as it is printed
         console.print(
             f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
-            "Look at 'Problems' first: office:printer cannot start. Click a process name to\n"
-            "see where it runs, why, and its output. The demo describes each of its steps, both\n"
-            f"here and in the web UI. It waits up to {BROWSER_WAIT_PAUSES * pause_s:g} s for you "
-            "to open the link.\n"
+            "The demo soon kills a host. It describes each step, both here and in the web UI.\n"
+            "Click a process name to see where it runs, why, and its output.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
             "Ctrl-C ends the demo.\n",
             soft_wrap=True,

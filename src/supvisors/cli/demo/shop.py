@@ -54,7 +54,6 @@ RULES: Final = """\
     </program>
     <program name="database">
       <start_sequence>2</start_sequence>
-      <required>true</required>
       <addresses>{database}</addresses>
       <expected_loading>40</expected_loading>
       <readiness log="ready for connections"/>
@@ -69,9 +68,8 @@ RULES: Final = """\
     <start_sequence>1</start_sequence>
     <!-- No failover: running_failure_strategy is CONTINUE by default. -->
     <program name="reports"><start_sequence>1</start_sequence></program>
-    <!-- No failover: the printer is attached to one host. -->
+    <!-- No failover: the printer is attached to one host. It fails if the user starts it. -->
     <program name="printer">
-      <start_sequence>2</start_sequence>
       <addresses>{printer}</addresses>
     </program>
   </application>
@@ -123,7 +121,7 @@ def configure_shop(host: SupervisordHost, names: Sequence[str], *, has_web_ui: b
             lines += {"loader": ["startsecs = 0"], "printer": ["startsecs = 10"]}.get(name, [])
     if has_web_ui and host.name == names[0]:
         (host.directory / NARRATION_FILE).write_text(
-            "Welcome to the demo. Look at the problems first: office:printer cannot start.\n"
+            "Welcome to the demo. In a moment it kills a host, so keep the Overview open.\n"
         )
         lines.append(_NARRATOR)
     return "\n".join([*lines, ""])

@@ -1,4 +1,4 @@
-"""The steps of the demo: an ordered start, a manual stop, a failover and a conflict.
+"""The steps of the demo: an ordered start, a failover, a manual stop and a conflict.
 
 The user may send any command to the cluster during the tour. If that makes a step fail, the tour
 reports the failure and continues with the next step.
@@ -22,8 +22,8 @@ DEMO_USER: Final = "ann"
 POLL_S: Final = 0.2
 #: How long the tour waits for the cluster to reach an expected state.
 STEP_TIMEOUT_S: Final = 60.0
-#: How long the first step waits for a browser, as a multiple of the pause between steps.
-BROWSER_WAIT_PAUSES: Final = 10
+#: How long after the tour's start the first step waits for a browser, in pauses between steps.
+BROWSER_WAIT_PAUSES: Final = 1.5
 WEB_SERVERS: Final = ("web_1", "web_2")
 
 
@@ -92,29 +92,39 @@ class DemoTour:
 
     async def run(self) -> None:
         """Run each step once. With a single host, leave out the failover and the conflict."""
-        await self._follow_database(WEB_SERVERS)
-        if self._has_web_ui:
-            await self._wait_for_browser()
-        steps = [self._stop, self._failover, self._conflict]
-        for step in steps if len(self._hosts) > 1 else steps[:1]:
+        pause_s, _ = await asyncio.gather(self._first_pause_s(), self._follow_database(WEB_SERVERS))
+        steps = [self._failover, self._stop, self._conflict]
+        for step in steps if len(self._hosts) > 1 else [self._stop]:
             try:
                 await self.wait_until(_is_stable)
-                await asyncio.sleep(self._pause_s)
+                await asyncio.sleep(pause_s)
                 await step(await self.wait_until(_is_stable))
             except (CommandFailed, Fault, OSError) as error:
                 why = str(error) or "the cluster did not reach the expected state in time"
                 self._announce(f"the demo skips a step: {why}")
-        ending = (
-            ", so try the buttons in the web UI" if self._has_web_ui else " until you press Ctrl-C"
+            pause_s = self._pause_s
+        await self._announce_health("Healthy")
+        self._describe(
+            "all demo steps are done; the hosts keep running until you press Ctrl-C",
+            "start office:printer to see a program fail",
         )
-        self._announce(f"all demo steps are done; the hosts keep running{ending}")
 
-    async def _wait_for_browser(self) -> None:
+    async def _first_pause_s(self) -> float:
+        """Wait for a browser; return the pause before the first step, or 0 if none was opened."""
+        first = self._hosts[0]
         # `TimeoutError` is an `OSError`. A user who comes later finds all steps in the timeline.
         with contextlib.suppress(OSError):
             async with asyncio.timeout(BROWSER_WAIT_PAUSES * self._pause_s):
-                while not await asyncio.to_thread(_has_browser, self._hosts[0]):
+                while self._has_web_ui and not await asyncio.to_thread(_has_browser, first):
                     await asyncio.sleep(1)
+            return self._pause_s
+        return 0
+
+    async def _announce_health(self, health: str) -> None:
+        """Announce a health status once the cluster has it. The user's commands may prevent it."""
+        with contextlib.suppress(TimeoutError):
+            await self.wait_until(lambda now: now["cluster_health"] == health)
+            self._announce(f"the cluster is {health}")
 
     def _describe(self, action: str, web_ui_hint: str) -> None:
         self._announce(f"{action}: {web_ui_hint}" if self._has_web_ui else action)
@@ -152,8 +162,10 @@ class DemoTour:
         lost = next(
             (host for host in self._hosts[1:] if host.name in database_hosts), self._hosts[1]
         )
+        self._announce(f"the cluster is {status['cluster_health']}")
         self._describe(f"the demo kills {lost.name} and all its programs", "look at the Overview")
         lost.kill()
+        await self._announce_health("Degraded")
         lost_servers = [name for name in WEB_SERVERS if lost.name in _running_hosts(status, name)]
         await self._follow_database(lost_servers, lost.name)
         await asyncio.sleep(2 * self._pause_s)
