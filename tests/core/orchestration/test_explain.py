@@ -95,6 +95,15 @@ def test_hint_for_a_lost_program_offers_a_start_only_if_another_host_is_allowed(
     assert ("supvisors start" in hint) == can_move
 
 
+@pytest.mark.parametrize("reason", [Reason.CRASHED, Reason.BACK_OFF, Reason.NOT_READY])
+@pytest.mark.parametrize("state", HostState)
+def test_hint_suggests_tail_only_if_the_host_reports(reason: Reason, state: HostState) -> None:
+    status = Status(State.FAILED, reason, "beta")
+    replica = Slot("shop:web", "beta", ProcessRule(), DesiredState("shop:web"), ("beta",))
+    hint = explain.hint(Cluster({"beta": Host(state)}), Outcome(replica, status, status))
+    assert ("supvisors tail" in hint) == (state is HostState.REPORTING)
+
+
 def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
     hosts = {
         "a": UP,

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import chain
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -83,7 +83,11 @@ def tail(
         ),
     ] = None,
     of_stderr: Annotated[
-        bool, typer.Option("--stderr", help="Show standard error instead of standard output.")
+        bool,
+        typer.Option(
+            "--stderr",
+            help="Show standard error instead of standard output, if it has its own log.",
+        ),
     ] = False,
     address: Annotated[
         str,
@@ -106,11 +110,12 @@ def tail(
     if line_count is not None and length is not None:
         raise typer.BadParameter("--lines cannot be combined with --bytes")
     size = length or (TAIL_BYTES if line_count is None else OUTPUT_BYTES_MAX)
-    channel = "stderr" if of_stderr else "stdout"
     agent = server.connect(conf)
 
+    read_log = _log_reader(address, of_stderr)
+
     def show(namespec: str) -> None:
-        text = agent.tail_process(namespec, address=address, channel=channel, length=size)
+        text = read_log(agent.tail_process, namespec, length=size)
         text = _last_lines(namespec, text, line_count)
         if as_json:
             print_result("tail_process", text, "", as_json)
@@ -132,7 +137,8 @@ def tail(
     bodies = [agent.get_process_info(as_namespec(name)) for name in names]
 
     def read(name: str, offset: int, file: str) -> OutputBody:
-        return agent.read_output(name, address=address, channel=channel, offset=offset, file=file)
+        chunk: OutputBody = read_log(agent.read_output, name, offset=offset, file=file)
+        return chunk
 
     logs: dict[str, ReadChunk] = {
         name: partial(read, name) for name in map(namespec_of, chain(*bodies))
@@ -140,6 +146,27 @@ def tail(
     with contextlib.suppress(KeyboardInterrupt), suppress_broken_pipe():
         _follow(logs, size, line_count, as_json)
     return SUCCESS
+
+
+def _log_reader(address: str, of_stderr: bool) -> Callable[..., Any]:
+    """Return a function that calls a log method, for standard output if stderr has no log."""
+    without_stderr: set[str] = set()
+
+    def read(method: Callable[..., object], name: str, **position: object) -> object:
+        call = partial(method, name, address=address, **position)
+        if not of_stderr or name in without_stderr:
+            return call(channel="stdout")
+        try:
+            return call(channel="stderr")
+        except CommandError as error:
+            if error.fault != "NO_FILE":
+                raise
+        output = call(channel="stdout")
+        without_stderr.add(name)
+        print_error(f"{name} has no separate log of standard error, so this is its standard output")
+        return output
+
+    return read
 
 
 def _last_lines(name: str, text: str, count: int | None) -> str:

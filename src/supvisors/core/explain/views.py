@@ -347,7 +347,9 @@ class Views:
         elif status.state is State.BLOCKED:
             blocker = self._blocker(status.subject)
         text = explain.explain(cluster, outcome, blocker)
-        hint = explain.hint(cluster, outcome)
+        has_failed = status.state is State.FAILED  # the lookup visits every host
+        unspawned = self._processes.unspawned(outcome.slot.namespec) if has_failed else ()
+        hint = explain.hint(cluster, outcome, unspawned)
         return SlotStatus(replica, status.state, status.reason.value, text, hint, status.subject)
 
     def _blocker(self, namespec: str) -> str:

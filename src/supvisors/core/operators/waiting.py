@@ -317,7 +317,8 @@ class WaitingRequests:
         text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome, entry)}"
         # A blocked slot needs no hint, because the program that blocks it is listed too.
         has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
-        hint = explain.hint(self._slots.cluster(may_act=False), outcome)
+        unspawned = self._processes.unspawned(name)
+        hint = explain.hint(self._slots.cluster(may_act=False), outcome, unspawned)
         return f"{text}. Hint: {hint}" if has_hint else text
 
     def _is_surplus_replica(self, wait: _Wait, outcome: Outcome) -> bool:

@@ -71,6 +71,12 @@ _EVENTS: Final[Mapping[CauseKind, str]] = {
 
 _START: Final = "run 'supvisors start {name}' to start it"
 _ERRORS: Final = "run 'supvisors tail {name} --stderr --address {host}' to see its errors"
+_OUTPUT: Final = "run 'supvisors tail {name} --address {host}' to see its output"
+_NOT_SPAWNED: Final = (
+    "correct the program's section in Supervisor's configuration on {host} and run "
+    "'supvisors cluster update'"
+)
+_LOG_UNREACHABLE: Final = "read its log when {host} is reachable again"
 _RETRY: Final = _ERRORS + ", then 'supvisors start {name}'"
 _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
@@ -83,8 +89,8 @@ _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy
 _MEET: Final = rejections.meet_requirement("{subject}")
 _NOT_LOCAL: Final = "give the command on another host, or choose another strategy with --strategy"
 _UNHEALTHY: Final = (
-    "run 'supvisors tail {name} --address {host}' to see its output. If restarts do not help, it "
-    "is left running, and restarted again within ten minutes"
+    f"{_OUTPUT}. If restarts do not help, it is left running, and restarted again within ten "
+    "minutes"
 )
 _KEEPS_TRYING: Final = (
     f"{_ERRORS}. Once it is fixed, it starts by itself. 'supvisors start {{name}}' tries at once, "
@@ -178,8 +184,8 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
     (State.FAILED, Reason.NOT_READY): (
         "it is not ready on {subject}: {missed}. It keeps running and is still checked",
-        "run 'supvisors tail {name} --address {host}' to see its output. Fix the program and run "
-        "'supvisors restart {name}', or raise 'within' if it needs more time",
+        _OUTPUT + ". Fix the program and run 'supvisors restart {name}', or raise 'within' if it "
+        "needs more time",
     ),
     (State.FAILED, Reason.RESTART_LIMIT): (
         "{last_failure}. Given up because its restart_limit is {restart_limit}",
@@ -441,8 +447,13 @@ def _outdated_self_fence(slot: Slot) -> str:
     )
 
 
-def hint(cluster: Cluster, outcome: Outcome) -> str:
-    """Return what an operator can do about a program's status, or '' if nothing is needed."""
+def hint(cluster: Cluster, outcome: Outcome, unspawned: Collection[str] = ()) -> str:
+    """Return what an operator can do about a program's status, or '' if nothing is needed.
+
+    Args:
+        unspawned: the hosts on which no process of the program is known to have exited. If a start
+            has failed there, the program could not be spawned and wrote no log.
+    """
     slot = outcome.slot
     status = outcome.status
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
@@ -464,12 +475,24 @@ def hint(cluster: Cluster, outcome: Outcome) -> str:
         text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
     if slot.replica:
         text = text.replace("start {name}'", "start {name} --address {host}'")
-    return text.format(
+    return _with_readable_log(text, cluster, outcome, unspawned).format(
         name=slot.namespec,
         application=slot.namespec.partition(":")[0],
         subject=status.subject,
         host=_host(outcome),
     )
+
+
+def _with_readable_log(
+    text: str, cluster: Cluster, outcome: Outcome, unspawned: Collection[str]
+) -> str:
+    """Replace the advice to run `tail` in a hint's template if that command would fail."""
+    host = _host(outcome)
+    run = outcome.slot.run
+    if cluster.host(host).state is not HostState.REPORTING:
+        return text.replace(_ERRORS, _LOG_UNREACHABLE).replace(_OUTPUT, _LOG_UNREACHABLE)
+    has_no_log = run is not None and run.phase is Phase.START_FAILED and host in unspawned
+    return text.replace(_ERRORS, _NOT_SPAWNED) if has_no_log else text
 
 
 def left_running(slot: Slot, *, is_drain: bool) -> str:

@@ -122,6 +122,15 @@ class ProcessTable:
         """Return the process with this namespec, or None if no host has it."""
         return self._by_namespec.get(named)
 
+    def unspawned(self, namespec: str) -> set[str]:
+        """Return the hosts on which a program has no record of a process that ran and exited."""
+        process = self.find(namespec)
+        return {
+            address.name
+            for address, info in (process.infos.items() if process is not None else ())
+            if info.exit is None or info.exit.run_time_ms is None
+        }
+
     def find_all(self, names: Iterable[str]) -> list[Process]:
         """Return the known processes with these namespecs, sorted by application and name."""
         return in_order(filter(None, map(self.find, names)))
