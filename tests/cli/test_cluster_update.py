@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import io
 import json
 import threading
 from collections.abc import Callable
+from contextlib import redirect_stderr
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +16,7 @@ import typer
 from supvisors.cli.commands.fleet import update
 from supvisors.cli.remote import rolling_update
 from supvisors.cli.remote.all_hosts import CONCURRENT_CALLS_MAX, for_each
+from supvisors.cli.show import progress
 from supvisors.client.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
@@ -242,3 +245,19 @@ def test_a_retry_checks_an_updated_group_that_the_remaining_hosts_do_not_have(
     )
     assert list(run_update(stub, tmp_path, capsys)["failed"]) == ["a"]
     assert begun(stub) == []
+
+
+def test_update_shows_what_each_host_is_waiting_for(
+    tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(progress, "QUIET_S", 0)
+    errors = io.StringIO()
+
+    def report(name: str) -> object:
+        is_shown = "alpha: waiting for shop:web\n" in errors.getvalue()
+        return {**DONE, "digest": name, "starting": [] if is_shown else ["shop:web"]}
+
+    stub = cluster_stub(["alpha"], get_update=report)
+    with serving(stub, tmp_path) as conf, redirect_stderr(errors):
+        assert update(yes=True, timeout_s=5, healthy_time_s=0, as_json=True, conf=conf) == 0
+    assert json.loads(capsys.readouterr().out)["updated"] == ["alpha"]

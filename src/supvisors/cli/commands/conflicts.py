@@ -113,6 +113,6 @@ def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
         raise typer.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
     agent = server.connect(conf)
     call = partial(agent.keep_copy, as_namespec(name), host)
-    with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
+    with_progress(agent, call, f"stop of the other copies of {name}", partial(plan_involves, name))
     where = "with one copy of each process" if host == "*" else f"on {host} only"
     print_result("keep_copy", True, f"{name} is now running {where}", as_json)

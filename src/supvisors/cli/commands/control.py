@@ -107,7 +107,7 @@ def start(
     agent = connect(conf)
     wait = not no_wait
     if is_all:
-        with_progress(agent, lambda: agent.restart_sequence(wait=wait), as_json=as_json)
+        with_progress(agent, lambda: agent.restart_sequence(wait=wait), "start of all applications")
         text = "all applications are started" if wait else requested("start of all applications")
         print_result("restart_sequence", True, text, as_json)
     elif pattern is not None:
@@ -116,7 +116,7 @@ def start(
             agent.start_any_process, pattern, strategy=strategy, args=extra_args, wait=wait
         )
         # The process, and therefore its plan, is not known before the response.
-        name = with_progress(agent, start_any, lambda _plan: False, as_json=as_json)
+        name = with_progress(agent, start_any, f"start of {pattern}", lambda _plan: False)
         text = f"{name} is started" if wait else requested(f"start of {name}")
         print_result("start_any_process", name, text, as_json)
     elif is_own_agent(name) and not (address or strategy or extra_args):
@@ -131,7 +131,7 @@ def start(
             here=here,
             wait=wait,
         )
-        _run(agent, call, name, as_json)
+        _run(agent, call, "start", name, as_json)
 
 
 @top_level("Control programs", 20, several=True)
@@ -166,14 +166,16 @@ def stop(
             ask_user(
                 "All applications in the rules will be stopped on all hosts, and stay stopped."
             )
-        with_progress(agent, lambda: agent.stop_all_applications(wait=wait), as_json=as_json)
+        with_progress(
+            agent, lambda: agent.stop_all_applications(wait=wait), "stop of all applications"
+        )
         text = "all applications are stopped" if wait else requested("stop of all applications")
         print_result("stop_all_applications", True, text, as_json)
     elif is_own_agent(name) and not address:
         control_agent("stop", agent, wait=wait, as_json=as_json)
     else:
         call = partial(agent.stop_programs, name, address=address or "", wait=wait)
-        _run(agent, call, name, as_json)
+        _run(agent, call, "stop", name, as_json)
 
 
 @top_level("Control programs", 30, several=True)
@@ -206,7 +208,7 @@ def restart(
         rolling=rolling or 0,
         wait=not no_wait,
     )
-    _run(agent, call, name, as_json)
+    _run(agent, call, "restart", name, as_json)
 
 
 @top_level("Control programs", 40)
@@ -229,7 +231,7 @@ def move(
     """
     agent = connect(conf)
     call = partial(agent.move_process, as_namespec(name), host, wait=not no_wait)
-    with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
+    with_progress(agent, call, f"move of {name} to {host}", partial(plan_involves, name))
     text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"
     print_result("move_process", True, text, as_json)
 
@@ -251,11 +253,13 @@ def scale(
         raise typer.BadParameter(f"{count} is not a count. Hint: give the new total without a sign")
     agent = connect(conf)
     call = partial(agent.scale, name, int(count), wait=not no_wait)
-    _run(agent, call, name.partition(":")[0], as_json)
+    _run(agent, call, "scaling", name.partition(":")[0], as_json)
 
 
-def _run(agent: AgentClient, call: partial[ControlBody], name: str, as_json: bool) -> None:
-    outcome = with_progress(agent, call, partial(plan_involves, name), as_json=as_json)
+def _run(
+    agent: AgentClient, call: partial[ControlBody], action: str, name: str, as_json: bool
+) -> None:
+    outcome = with_progress(agent, call, f"{action} of {name}", partial(plan_involves, name))
     for note in outcome["notes"]:
         print_error(f"note: {note}")
     print_result(call.func.__name__, True, printable(outcome["message"]), as_json)

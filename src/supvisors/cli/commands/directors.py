@@ -10,6 +10,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -27,7 +28,8 @@ def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     In NATS mode, first give the host the permissions of a director. Generate the users with
     'supvisors keys nats --director HOST', and reload the NATS servers.
     """
-    server.connect(conf).with_timeout(TIMEOUT_S).promote(address)
+    with waiting_for(f"{address} to become a director"):
+        server.connect(conf).with_timeout(TIMEOUT_S).promote(address)
     print_result("promote", True, f"{address} is now a director", as_json)
 
 
@@ -41,9 +43,10 @@ def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     """
     agent = server.connect(conf)
     before = agent.get_status().get("cluster")
-    agent.with_timeout(TIMEOUT_S).demote(address)
-    if before and before["host"] == address:
-        _wait_for_own_restart(agent, address)
+    with waiting_for(f"{address} to become a member"):
+        agent.with_timeout(TIMEOUT_S).demote(address)
+        if before and before["host"] == address:
+            _wait_for_own_restart(agent, address)
     print_result("demote", True, f"{address} is now a member", as_json)
     if before and before["topology"] == "nats" and not as_json:
         print_error(

@@ -7,6 +7,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
 
 
 @top_level("Manage hosts", 40, several=True)
@@ -19,7 +20,8 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
 
     Run this command on any host except the one that you want to fence.
     """
-    server.connect(conf).fence(address)
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).fence(address)
     print_result(
         "fence", True, f"{address} is fenced, until 'supvisors unfence {address}'", as_json
     )
@@ -32,7 +34,8 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     Run this command on any host except the fenced one. If the two sides of a network partition have
     fenced each other, run it once on each side.
     """
-    server.connect(conf).unfence(address)
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).unfence(address)
     text = f"{address} is no longer fenced, and will rejoin with its next heartbeat"
     print_result("unfence", True, text, as_json)
 
@@ -49,7 +52,8 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     until you confirm with this command that it is meant to stay off. You can also use this command
     for a host that went down without a clean shutdown.
     """
-    server.connect(conf).absent(address)
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).absent(address)
     text = (
         f"{address} is marked as absent until it returns. It does not count for the quorum (the "
         "hosts needed to elect a master), unless that would leave fewer than three voting hosts"

@@ -23,6 +23,7 @@ from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.remote.rolling_update import has_changes, update_in_batches
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
@@ -106,17 +107,21 @@ def update(
             ask_user(
                 f"Removed and changed groups will be stopped on {_host_count_text(len(pending))}."
             )
-        for name, failure in update_in_batches(
-            agent,
-            responses.results,
-            at_a_time=rolling,
-            timeout_s=timeout_s,
-            healthy_time_s=healthy_time_s,
-        ):
-            outcomes[name] = failure
-            if not as_json:
-                with suppress_broken_pipe():
-                    print(printable(f"{name}: {f'failed: {failure}' if failure else 'updated'}"))
+        with waiting_for("the hosts to update") as show:
+            for name, failure in update_in_batches(
+                agent,
+                responses.results,
+                at_a_time=rolling,
+                timeout_s=timeout_s,
+                healthy_time_s=healthy_time_s,
+                show=show,
+            ):
+                outcomes[name] = failure
+                if not as_json:
+                    with suppress_broken_pipe():
+                        print(
+                            printable(f"{name}: {f'failed: {failure}' if failure else 'updated'}")
+                        )
     finally:
         left = [name for name in pending if name not in outcomes]
         failed = {name: failure for name, failure in outcomes.items() if failure}

@@ -15,6 +15,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.supervisord import AgentClient
 
@@ -56,7 +57,7 @@ def drain(
     restart.
     """
     agent = server.connect(conf)
-    with_progress(agent, lambda: agent.drain(address, wait=not no_wait), as_json=as_json)
+    with_progress(agent, lambda: agent.drain(address, wait=not no_wait), f"drain of {address}")
     done = f"{address} is drained, until 'supvisors undrain {address}'"
     print_result("drain", True, requested(f"drain of {address}") if no_wait else done, as_json)
 
@@ -64,7 +65,8 @@ def drain(
 @top_level("Manage hosts", 30, several=True)
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow programs to start on a drained host again."""
-    server.connect(conf).undrain(address)
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).undrain(address)
     print_result("undrain", True, f"{address} is no longer drained", as_json)
 
 
@@ -112,7 +114,8 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
             else "All hosts are running. If the cluster has no quorum, it will continue with the "
             "newest assignment table that it finds, and recent changes may be lost."
         )
-    agent.recover_quorum()
+    with waiting_for("the reachable directors to respond"):
+        agent.recover_quorum()
     text = "the reachable directors are taking over. Hint: see 'supvisors status'"
     print_result("recover_quorum", True, text, as_json)
 
@@ -129,6 +132,7 @@ def _restart_or_shut_down(
         names = [body["address_name"] for body in agent.get_all_addresses_info()]
         hosts = ", ".join(names)
         ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
-    method(agent)
+    with waiting_for("the master to accept the command"):
+        method(agent)
     text = f"all hosts are being {participle}. Hint: see 'supvisors status'"
     print_result(method.__name__, True, text, as_json)

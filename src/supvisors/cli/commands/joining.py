@@ -39,6 +39,7 @@ from supvisors.cli.setup.marked_block import EXAMPLE, INIT, JOIN
 from supvisors.cli.setup.section import examine_rules
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
@@ -139,7 +140,8 @@ def _register(
             request = JoinRequest(
                 invitation.secret, own.name, own.host, own.port or 0, key, setup.reading.identifier
             )
-            welcome = decode_welcome(send_join_request(invitation, ip, encode_join(request)))
+            with waiting_for(f"{invitation.director} to add this host"):
+                welcome = decode_welcome(send_join_request(invitation, ip, encode_join(request)))
         except (NoResponseError, KeyboardInterrupt) as error:
             undo.pop_all()  # the cluster may have stored the key, so a retry needs the same one
             raise CommandError(str(error) or "interrupted") from error
@@ -428,7 +430,8 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
     except CommandError:
         return False
     try:
-        agent.remove_address(name)
+        with waiting_for(f"the removal of {name}"):
+            agent.remove_address(name)
     except CommandError as error:
         if force:
             return False
@@ -447,11 +450,12 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
     # Wait until the agent has saved the removal. Otherwise it would write the roster file again
     # after we have deleted it.
     deadline_s = time.monotonic() + REMOVAL_SAVED_TIMEOUT_S
-    while time.monotonic() < deadline_s:
-        settings = key_target_of(conf, _STORED_DATA).settings
-        if settings.is_member or name in settings.removed:
-            break
-        time.sleep(0.1)
+    with waiting_for("the agent to save the removal"):
+        while time.monotonic() < deadline_s:
+            settings = key_target_of(conf, _STORED_DATA).settings
+            if settings.is_member or name in settings.removed:
+                break
+            time.sleep(0.1)
     return True
 
 

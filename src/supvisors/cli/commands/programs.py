@@ -7,6 +7,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
 
 
 @top_level("Control programs", 60, several=True)
@@ -16,7 +17,8 @@ def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = N
     This undoes 'supvisors disable', but not 'supvisors stop'. If the program should be running, it
     starts again.
     """
-    server.connect(conf).enable(as_namespec(name))
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).enable(as_namespec(name))
     print_result("enable", True, f"{name} is enabled and can be started again", as_json)
 
 
@@ -27,6 +29,7 @@ def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = 
     This applies to all hosts and lasts until you run 'supvisors enable', even after a restart. A
     program that is running keeps running; use 'supvisors stop' to stop it.
     """
-    server.connect(conf).disable(as_namespec(name))
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).disable(as_namespec(name))
     text = f"{name} is disabled and cannot be started until 'supvisors enable {name}'"
     print_result("disable", True, text, as_json)

@@ -11,6 +11,7 @@ import typer
 
 from supvisors.api.results import RemovalBody
 from supvisors.cli.errors import print_error, suppress_broken_pipe
+from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import ask_user
 from supvisors.cli.show.streaming import as_duration
 from supvisors.cli.show.tables import open_console, print_table
@@ -48,7 +49,8 @@ def remove_hosts(
         # A script that names its hosts has already confirmed them.
         if not yes and (not names or (at_risk and sys.stdin.isatty())):
             ask_user(f"{', '.join(chosen)} will be removed from the cluster.")
-        agent.remove_addresses(",".join(chosen), only_dead=not names)
+        with waiting_for(f"the removal of {', '.join(chosen)}"):
+            agent.remove_addresses(",".join(chosen), only_dead=not names)
     with suppress_broken_pipe():
         if as_json:
             is_done = bool(chosen) and not dry_run

@@ -24,6 +24,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import AddressArgument, JsonOption, complete_address
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import YesOption
 
 
@@ -62,7 +63,8 @@ def add(
     """
     host, port = parse_host_port(place or None)
     key = sys.stdin.read().strip() if key == "-" else key
-    server.connect(conf).add_address(name, host, port=port, key=key)
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).add_address(name, host, port=port, key=key)
     print_result("add_address", True, f"{name} was added to the cluster", as_json)
 
 
@@ -121,7 +123,8 @@ def replace(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     machine's supervisord responds. Make sure that the old machine is off and not merely cut off
     from the network, because its programs would otherwise run twice.
     """
-    server.connect(conf).replace_address(address)
+    with waiting_for("the cluster to store the change"):
+        server.connect(conf).replace_address(address)
     print_result("replace_address", True, f"another machine may now join as {address}", as_json)
 
 

@@ -13,6 +13,7 @@ from supvisors.cli.errors import FAILURE, SUCCESS, print_notice
 from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, probe_key
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.key_target import KeyTarget, key_target_of
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.keys.rotation import KeyRotation
 
@@ -80,7 +81,8 @@ def rotate(
             return SUCCESS
         pair = rotation.pair()
         peers = _peers(target)
-    results = probe_key(peers, pair)
+    with waiting_for("the other hosts to test the new key"):
+        results = probe_key(peers, pair)
     for name, result in results.items():
         print(f"{name:{max(map(len, results))}}  {_RESULT_TEXTS[result]}")
     not_ready = [name for name, result in results.items() if result is not KeyProbeResult.ACCEPTED]

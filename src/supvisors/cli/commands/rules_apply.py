@@ -17,6 +17,7 @@ from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.section import check_rules_files, settings_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
@@ -68,14 +69,14 @@ def apply_rules(
     if as_json and not (yes or dry_run):
         raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
     if dry_run or not as_json:
-        with server.sending_file():
+        with server.sending_file(), waiting_for("the comparison with the active rules"):
             preview = agent.apply_rules(text, file=name, dry_run=True)
         print_result("apply_rules", preview, _preview(preview), as_json)
     if dry_run:
         return
     if not yes:
         ask_user("All hosts will use these rules.")
-    with server.sending_file():
+    with server.sending_file(), waiting_for("the hosts to confirm the rules"):
         result = agent.apply_rules(text, file=name)
     print_result("apply_rules", result, _outcome(result), as_json)
 

@@ -19,6 +19,7 @@ from supvisors.cli.errors import print_error
 from supvisors.cli.remote import server
 from supvisors.cli.remote.own_agent import AGENT
 from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient, Server
 
@@ -102,11 +103,12 @@ def announce_web(planned: ParsedConf, conf_option: str, *, wait: bool) -> None:
     client = planned.client()
     has_socket = client.url.startswith("unix://")  # sign-in links require it
     deadline_s = time.monotonic() + WEB_TIMEOUT_S
-    while wait and has_socket and time.monotonic() < deadline_s:
-        with suppress(CommandError):
-            AgentClient(client, print_error).get_hooks()  # the HTTP server executes this query
-            break
-        time.sleep(POLL_PERIOD_S)
+    with waiting_for("the HTTP server to start"):
+        while wait and has_socket and time.monotonic() < deadline_s:
+            with suppress(CommandError):
+                AgentClient(client, print_error).get_hooks()  # the HTTP server executes this query
+                break
+            time.sleep(POLL_PERIOD_S)
     command = "ui" if has_socket else "tokens add NAME --role operate"
     print(f"To sign in to the web UI on port {port}, run 'supvisors {command}{conf_option}'.")
 
@@ -123,29 +125,31 @@ def reload_and_wait(
     _reload(supervisord, pid)
     print("Reloading supervisord and waiting for Supvisors...", flush=True)
     deadline_s = time.monotonic() + READY_TIMEOUT_S
-    while True:
-        time.sleep(POLL_PERIOD_S)
-        agent_state = None
-        try:
-            # This fails until the reload is complete, so the previous agent is never asked.
-            agent_state = server.call_supervisor(supervisord, "getProcessInfo", AGENT)["state"]
-            status = AgentClient(supervisord, print_error).get_status()
-        except CommandError as error:
-            if agent_state == ProcessStates.FATAL:
-                problem = "supervisord was reloaded, but the agent cannot start"
-                raise CommandError(f"{problem}: {error}") from error
-            reason = str(error)
-        else:
-            state = status["supvisors"]["statename"]
-            if state in ("OPERATION", "CONCILIATION") and is_ready(status):
-                return status
-            reason = "; ".join([f"its state is {state}", *status["warnings"]])
-        if time.monotonic() > deadline_s:
-            raise CommandError(
-                f"supervisord was reloaded, but Supvisors is not ready after {READY_TIMEOUT_S:g} s "
-                f"({reason})",
-                "see 'supvisors status' and 'supervisorctl tail supvisors'",
-            )
+    with waiting_for("supervisord to reload") as show:
+        while True:
+            time.sleep(POLL_PERIOD_S)
+            agent_state = None
+            try:
+                # This fails until the reload is complete, so the previous agent is never asked.
+                agent_state = server.call_supervisor(supervisord, "getProcessInfo", AGENT)["state"]
+                status = AgentClient(supervisord, print_error).get_status()
+            except CommandError as error:
+                if agent_state == ProcessStates.FATAL:
+                    problem = "supervisord was reloaded, but the agent cannot start"
+                    raise CommandError(f"{problem}: {error}") from error
+                reason = str(error)
+            else:
+                state = status["supvisors"]["statename"]
+                if state in ("OPERATION", "CONCILIATION") and is_ready(status):
+                    return status
+                reason = "; ".join([f"its state is {state}", *status["warnings"]])
+            show([f"waiting for Supvisors ({reason})"])
+            if time.monotonic() > deadline_s:
+                raise CommandError(
+                    f"supervisord was reloaded, but Supvisors is not ready after "
+                    f"{READY_TIMEOUT_S:g} s ({reason})",
+                    "see 'supvisors status' and 'supervisorctl tail supvisors'",
+                )
 
 
 def _reload(supervisord: Server, pid: int) -> None:

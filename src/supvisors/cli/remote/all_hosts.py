@@ -13,6 +13,7 @@ from typing import Final, Generic, TypeVar
 
 from supvisors.base.plain_text import printable
 from supvisors.base.unknown_names import unknown_name
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -69,7 +70,8 @@ def call_all_hosts(
         absent = agent.get_status()["absent"]
         responses.absent = [name for name in chosen if name in absent]
         chosen = [name for name in chosen if name not in absent]
-    outcomes = for_each(chosen, lambda name: method(agent.with_timeout(TIMEOUT_S), name))
+    with waiting_for(f"a response from {names(chosen)}"):
+        outcomes = for_each(chosen, lambda name: method(agent.with_timeout(TIMEOUT_S), name))
     for name, outcome in outcomes.items():
         if isinstance(outcome, CommandError):
             responses.problems[name] = str(outcome)

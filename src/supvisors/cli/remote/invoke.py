@@ -2,8 +2,7 @@
 
 A successful command prints one line or one JSON object. A failed one raises `CommandError`.
 
-Progress is only informative, so errors while polling it are ignored. On a terminal it is a single
-line that disappears at the end; otherwise each change is printed on its own line. Ctrl-C stops the
+Progress is only informative, so errors while polling it are ignored. Ctrl-C stops the
 waiting, but the operation continues.
 """
 
@@ -11,19 +10,15 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent import futures
-from contextlib import contextmanager
 from typing import Final, TypeVar
-
-from rich.console import Console
-from rich.text import Text
 
 from supvisors.api.results import PlanBody
 from supvisors.base.plain_text import printable_lines
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.show.tables import open_console
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -52,24 +47,22 @@ def print_result(method: str, result: object, text: str, as_json: bool) -> None:
 
 
 def with_progress(
-    agent: AgentClient, call: Callable[[], _T], plan_filter: PlanFilter = bool, *, as_json: bool
+    agent: AgentClient, call: Callable[[], _T], what: str, plan_filter: PlanFilter = bool
 ) -> _T:
     """Make a call that blocks until its operation is complete, and return its result.
 
     Args:
-        as_json: show no progress, because the output is for a program.
+        what: the operation, such as `start of web`. It is shown while it has no plan.
         plan_filter: selects the plans whose progress is shown.
 
     Raises:
         CommandError: the call failed, or the user pressed Ctrl-C.
     """
-    console = None if as_json else open_console()
     response = in_thread(call)
     try:
-        with _progress_display(console) as show:
+        with waiting_for(f"the {what}") as show:
             while not futures.wait([response], POLL_PERIOD_S).done:
-                if console is not None:
-                    show(_poll_progress(agent, plan_filter))
+                show(_poll_progress(agent, plan_filter))
     except KeyboardInterrupt:
         hint = "'supvisors status --plans' shows the progress"
         raise CommandError("stopped waiting, but the operation continues", hint) from None
@@ -96,27 +89,3 @@ def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
     except CommandError:
         return []  # a lasting problem also fails the main call
     return [plan_line(plan) for plan in plans if plan_filter(plan)]
-
-
-@contextmanager
-def _progress_display(console: Console | None) -> Iterator[Callable[[list[str]], None]]:
-    """Yield a function that displays the current progress lines."""
-    if console is None or not console.is_terminal:
-        yield _ProgressPrinter(console)
-        return
-    with console.status("") as status:
-        yield lambda lines: status.update(Text("; ".join(lines)))
-
-
-class _ProgressPrinter:
-    """Prints the progress lines that are new since the previous call."""
-
-    def __init__(self, console: Console | None) -> None:
-        self._console = console
-        self._previous: list[str] = []
-
-    def __call__(self, lines: list[str]) -> None:
-        for line in lines:
-            if line not in self._previous and self._console is not None:
-                self._console.print(Text(line))
-        self._previous = lines

@@ -16,6 +16,7 @@ from supervisor.states import RUNNING_STATES, ProcessStates
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import as_namespec
+from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import WAIT_TIMEOUT_S, AgentClient
 
@@ -42,17 +43,18 @@ def control_agent(action: RpcAction, agent: AgentClient, *, wait: bool, as_json:
         CommandError: supervisord rejected the request, or the agent failed to start.
     """
     call = partial(server.call_supervisor, agent.server, timeout_s=WAIT_TIMEOUT_S)
-    while (state := call("getProcessInfo", AGENT)["state"]) == ProcessStates.STOPPING:
-        time.sleep(POLL_PERIOD_S)  # supervisord kills it after stopwaitsecs
-    was_running = state in RUNNING_STATES
-    # A start during BACKOFF retries at once.
-    is_already_started = action == "start" and was_running and state != ProcessStates.BACKOFF
-    if was_running and not is_already_started:
-        call("stopProcess", AGENT, wait or action == "restart")
-    if action != "stop" and not is_already_started:
-        call("startProcess", AGENT, False)
-    if action != "stop" and wait:
-        _wait_until_ready(agent, call)
+    with waiting_for(f"the agent of this host to {action}"):
+        while (state := call("getProcessInfo", AGENT)["state"]) == ProcessStates.STOPPING:
+            time.sleep(POLL_PERIOD_S)  # supervisord kills it after stopwaitsecs
+        was_running = state in RUNNING_STATES
+        # A start during BACKOFF retries at once.
+        is_already_started = action == "start" and was_running and state != ProcessStates.BACKOFF
+        if was_running and not is_already_started:
+            call("stopProcess", AGENT, wait or action == "restart")
+        if action != "stop" and not is_already_started:
+            call("startProcess", AGENT, False)
+        if action != "stop" and wait:
+            _wait_until_ready(agent, call)
     text = f"the agent of this host is {_PARTICIPLES[action]}"
     if is_already_started or (action == "stop" and not was_running):
         text = f"the agent of this host is already {'running' if was_running else 'stopped'}"

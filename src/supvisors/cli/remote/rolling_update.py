@@ -12,7 +12,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from supvisors.api.results import RereadBody, UpdateBody
+from supvisors.cli.remote import all_hosts
 from supvisors.cli.remote.all_hosts import for_each
+from supvisors.cli.show.progress import ShowProgress
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
@@ -141,6 +143,7 @@ def update_in_batches(
     at_a_time: int,
     timeout_s: float,
     healthy_time_s: float,
+    show: ShowProgress,
 ) -> Iterator[tuple[str, str]]:
     """Update hosts in steps; yield the name of a host with its failure, or '' once it is updated.
 
@@ -151,6 +154,7 @@ def update_in_batches(
         readings: by address, the response to `reread_configuration` that the operator was shown.
         timeout_s: how long one step or health check may take, not counting `healthy_time_s`.
         healthy_time_s: how long the programs of an updated group must run without a failure.
+        show: displays what each host is waiting for.
     """
     polled = _poll(agent, list(readings))
     reports = {
@@ -173,12 +177,12 @@ def update_in_batches(
         for first in range(0, len(names), at_a_time)
     ]
     for step in (*steps, []):  # the empty step is for the final health check
-        if failures := _check_health(agent, hosts, timeout_s, healthy_time_s):
+        if failures := _check_health(agent, hosts, timeout_s, healthy_time_s, show):
             yield from failures.items()
             return
         has_failed = False
         batch = {name: hosts[name] for name in step}
-        for name, failure in _update(agent, batch, timeout_s, healthy_time_s):
+        for name, failure in _update(agent, batch, timeout_s, healthy_time_s, show):
             has_failed |= bool(failure)
             yield name, failure
         if has_failed:
@@ -202,7 +206,11 @@ def _is_broken(report: _Report | None, reading: RereadBody) -> bool:
 
 
 def _check_health(
-    agent: AgentClient, hosts: Mapping[str, _Host], timeout_s: float, healthy_time_s: float
+    agent: AgentClient,
+    hosts: Mapping[str, _Host],
+    timeout_s: float,
+    healthy_time_s: float,
+    show: ShowProgress,
 ) -> dict[str, str]:
     """Wait until the updated groups of all hosts are healthy at once; return failures by host."""
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
@@ -220,12 +228,17 @@ def _check_health(
         failures = {name: outcome for name, outcome in outcomes.items() if outcome}
         if failures or None not in outcomes.values():
             return failures
+        show(_progress_lines({name: hosts[name] for name in names}))
         time.sleep(POLL_PERIOD_S)
     return {}
 
 
 def _update(
-    agent: AgentClient, hosts: dict[str, _Host], timeout_s: float, healthy_time_s: float
+    agent: AgentClient,
+    hosts: dict[str, _Host],
+    timeout_s: float,
+    healthy_time_s: float,
+    show: ShowProgress,
 ) -> Iterator[tuple[str, str]]:
     deadline_s = time.monotonic() + timeout_s + healthy_time_s
     responses = for_each(list(hosts), lambda n: agent.update_groups(n, hosts[n].reading["digest"]))
@@ -244,8 +257,15 @@ def _update(
             if outcome is not None:
                 del hosts[name]
                 yield name, outcome
+        show(_progress_lines(hosts))
         if hosts:
             time.sleep(POLL_PERIOD_S)
+
+
+def _progress_lines(hosts: Mapping[str, _Host]) -> list[str]:
+    reasons = {name: host.waits_for for name, host in hosts.items() if host.waits_for}
+    groups = all_hosts.grouped(reasons)
+    return [f"{all_hosts.names(names)}: waiting for {what}" for what, names in groups.items()]
 
 
 def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str | None:
