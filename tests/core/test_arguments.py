@@ -191,7 +191,7 @@ def test_cause_of_a_direct_start_is_formatted_by_the_called_host(it: ManagedClus
     it.forget()
     it.handle_input(ask_of(it, ""))
     assert [each.cause for each in of(RunLocal, it.outputs)] == [
-        f"operator gamma#1: start_process {WEB}"
+        f"an operator started {WEB} [details: start_process request gamma#1]"
     ]
 
 

@@ -199,7 +199,11 @@ def check_loss_is_explained(hosts: Cluster, observer: str, name: str) -> None:
     """Check that `why`, the process facts and the history report the loss, and its time."""
     rpc = hosts.by_name[observer].rpc().supvisors
     last = rpc.why(name)["transitions"][-1]
-    assert (last["from"], last["to"], last["why"]) == ("RUNNING", "UNKNOWN", "lost with gamma")
+    assert (last["from"], last["to"], last["why"]) == (
+        "RUNNING",
+        "UNKNOWN",
+        "host gamma stopped responding",
+    )
     (there,) = (fact for fact in rpc.get_process_facts(name) if fact["address"] == "gamma")
     assert there["cause"] == last["why"]
     assert abs(there["event_time_ms"] - last["date_ms"]) < 1000  # heartbeats give the clock offset

@@ -54,8 +54,8 @@ INFORMS: Final = [
     (Call("get_plans", (), "status --plans --json"), "[]"),
     (Call("get_history", (28800,), "history"), "became the master"),
     (Call("get_availability", ("app",), "status --availability app"), "app"),
-    (Call("get_process_facts", ("app:base",), "why app:base"), "automatic start of app"),
-    (Call("why", ("app:base",), "why app:base"), "automatic start of app"),
+    (Call("get_process_facts", ("app:base",), "why app:base"), "started automatically with app"),
+    (Call("why", ("app:base",), "why app:base"), "started automatically with app"),
     (Call("why_application", ("app",), "why app --brief"), "app:base"),
     (Call("tail_process", ("app:base", "", "stdout", 100), "tail app:base"), "written"),
     (

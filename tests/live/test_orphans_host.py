@@ -135,7 +135,7 @@ def test_adopted_process_with_a_pending_stop_is_not_restarted(host: LiveHost, pr
     assert host.info("sleeper")["pid"] == pid
     os.kill(pid, signal.SIGTERM)
     stop = probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
-    assert stop["cause"] == "operator: a stop that began under the previous supervisord"
+    assert stop["cause"] == "an operator stopped it under the previous supervisord"
     assert stop["report"]["run"]["phase"] == "stopped_by_command"
     assert copies(host) == []
 

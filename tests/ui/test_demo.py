@@ -115,7 +115,7 @@ def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     read("shop:database.*RUNNING.?gamma")
     # Why did it move?
     click("shop:database")
-    read("RUNNING on gamma: .*lost with beta")
+    read("RUNNING on gamma: moved from beta, which stopped responding")
     # Who stopped it?
     click("office:reports")
     read("STOPPED on alpha: .*ann")

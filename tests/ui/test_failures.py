@@ -72,7 +72,7 @@ def test_ui_follows_the_loss_and_return_of_a_host(context: BrowserContext, shop:
         expect(lines).to_contain_text(["open at beta", "moved from beta to gamma", "open at gamma"])
     expect(merged.main.get_by_title("stdout of shop:db on gamma").last).to_have_text("dbgammaout")
     merged.go("timeline?state=FATAL&host=beta")
-    expect(merged.row("shop:db")).to_contain_text("FATALlost with beta")
+    expect(merged.row("shop:db")).to_contain_text("FATALhost beta stopped responding")
     merged.page.close()
     expect(pinned.page.get_by_role("log")).to_contain_text(re.compile("cannot be read: .*beta"))
     assert tab.inspect("lost-host") == []

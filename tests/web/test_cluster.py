@@ -169,7 +169,11 @@ def test_a_crash_and_a_lost_master_notify_once_and_failover_matches_the_dry_run(
     assert len(planned["steps"]) == (master != "gamma")
     for order in planned["steps"]:
         wait_copies(http_cluster.cluster, order["namespec"], [order["address"]], *others)
-    lost = {"kind": "process", "who": "supvisors:supvisors", "why": f"lost with {master}"}
+    lost = {
+        "kind": "process",
+        "who": "supvisors:supvisors",
+        "why": f"host {master} stopped responding",
+    }
     wait_for(
         lambda: any(
             lost.items() <= each["data"].items()

@@ -34,7 +34,8 @@ def test_a_command_is_executed_and_logged_with_its_caller(host: Host) -> None:
         assert host.supervisord.info("radio")["statename"] == state
         request = answer.json["request"]
         (facts,) = host.alice.get("processes/radio:radio/facts").json
-        assert facts["cause"].startswith(f"operator {request} (alice by http): {action}")
+        assert facts["cause"].startswith(f"an operator (alice by http) {action}")
+        assert f"[details: {action}_process request {request}" in facts["cause"]
         wait_for(lambda: f"outcome=OK request={request}" in host.log())  # noqa: B023
     assert "by=alice role=operate from=127.0.0.1 command=stop_process" in host.log()
     reported = [
@@ -45,7 +46,7 @@ def test_a_command_is_executed_and_logged_with_its_caller(host: Host) -> None:
 
 def test_disable_records_its_caller_and_blocks_starts(host: Host) -> None:
     host.alice.post("processes/radio/disable")
-    assert "(alice by http): disable" in host.alice.get("processes/radio/why").json["wanted_why"]
+    assert "(alice by http) disabled" in host.alice.get("processes/radio/why").json["wanted_why"]
     host.alice.post("processes/radio/start").assert_error(409, "disabled")
     assert host.alice.post("processes/radio/enable").json["done"]
 

@@ -202,17 +202,25 @@ class Timing:
     stopwaitsecs: int = 10
 
 
+#: Separates the sentence of a `ProcessInfo.cause` from its technical names, which end with "]".
+DETAILS: Final = " [details: "
+
 #: Values of `ProcessInfo.cause` for Supervisor's automatic actions and for its own commands.
-BY_AUTOSTART: Final = "supervisord: autostart"
-BY_AUTORESTART: Final = "supervisord: autorestart"
-BY_SHUTDOWN: Final = "supervisord: shutdown"
-BY_RELOAD: Final = "supervisord: reload"
+BY_AUTOSTART: Final = "Supervisor started it automatically"
+BY_AUTORESTART: Final = "Supervisor restarted it after it exited"
+BY_SHUTDOWN: Final = "Supervisor was shut down"
+BY_RELOAD: Final = "Supervisor was reloaded"
 BY_SURVIVAL: Final = "supervisord: it outlived the supervisord that started it"
-BY_SELF_FENCE: Final = "self_fence: the host has no lease from the master"
-BY_COMMAND: Final = "operator: a command of Supervisor"
-BY_LOCAL_COMMAND: Final = "operator: a command of Supervisor, for its host alone"
+BY_SELF_FENCE: Final = "its host lost contact with the master [details: self_fence]"
+BY_COMMAND: Final = "an operator sent a command to Supervisor"
+BY_LOCAL_COMMAND: Final = "an operator sent a command to Supervisor, for this host only"
 
 DEFAULT_TIMING: Final = Timing()
+
+
+def without_details(cause: str) -> str:
+    """Return the sentence of a cause, without the request and the strategy that follow it."""
+    return cause.partition(DETAILS)[0]
 
 
 @immutable
@@ -252,6 +260,18 @@ class ProcessInfo:
     @property
     def namespec(self) -> str:
         return namespec(self.group, self.name)
+
+    @property
+    def reason(self) -> str:
+        """A sentence for operators: why its start failed, or else why it was started or stopped."""
+        ended = self.exit
+        if ended is None or self.state not in (ProcessState.BACKOFF, ProcessState.FATAL):
+            return without_details(self.cause)
+        if ended.signal is not None:
+            return f"failed to start: it was killed by signal {ended.signal}"
+        if ended.code is not None:
+            return f"failed to start: it exited too quickly, with exit code {ended.code}"
+        return f"failed to start: {ended.spawn_error or 'it was not spawned'}"
 
 
 @dataclass(frozen=True, slots=True)

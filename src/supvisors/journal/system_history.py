@@ -64,7 +64,9 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
         "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
     ),
     "rules_applied": _Template("operator", "", "new rules applied", "{digest}"),
-    "command_received": _Template("operator", "{by}", "requested {command}", "#{request}"),
+    "command_received": _Template(
+        "operator", "{by}", "requested {command}", "[details: request #{request}]"
+    ),
     "host_added": _Template(
         "operator", "{address}", "was added to the cluster", "requested on {by}"
     ),
@@ -90,7 +92,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "plan_began": _Template("plan", "{who}", "{verb} began", "{why}"),
     "plan_ended": _Template("plan", "{who}", "{verb} finished", "{why}"),
     "plan_failed": _Template("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
-    "plan_overridden": _Template("plan", "{who}", "{verb} was overridden by {text}", "{why}"),
+    "plan_overridden": _Template("plan", "{who}", "{verb} was overridden: {text}", "{why}"),
     "process_fatal": _Template("plan", "{process}", "was marked FATAL", "{why}", is_failure=True),
     "retries_began": _Template("plan", "{process}", "is being retried", "{why}", is_failure=True),
     "retries_ended": _Template("plan", "{process}", "has started"),

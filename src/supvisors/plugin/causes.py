@@ -11,14 +11,14 @@ from contextlib import contextmanager
 from supervisor.states import ProcessStates, SupervisorStates
 
 # `supvisors.domain.model` defines the same constants, and a test compares them.
-BY_AUTOSTART = "supervisord: autostart"
-BY_AUTORESTART = "supervisord: autorestart"
-BY_SHUTDOWN = "supervisord: shutdown"
-BY_RELOAD = "supervisord: reload"
+BY_AUTOSTART = "Supervisor started it automatically"
+BY_AUTORESTART = "Supervisor restarted it after it exited"
+BY_SHUTDOWN = "Supervisor was shut down"
+BY_RELOAD = "Supervisor was reloaded"
 BY_SURVIVAL = "supervisord: it outlived the supervisord that started it"
-BY_SELF_FENCE = "self_fence: the host has no lease from the master"
-BY_COMMAND = "operator: a command of Supervisor"
-BY_LOCAL_COMMAND = "operator: a command of Supervisor, for its host alone"
+BY_SELF_FENCE = "its host lost contact with the master [details: self_fence]"
+BY_COMMAND = "an operator sent a command to Supervisor"
+BY_LOCAL_COMMAND = "an operator sent a command to Supervisor, for this host only"
 
 
 class Causes:

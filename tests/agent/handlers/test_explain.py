@@ -190,11 +190,11 @@ def test_get_process_facts_returns_one_entry_per_host() -> None:
 
 def test_process_facts_include_host_loss_decision_and_intent() -> None:
     """The timestamp of a loss must not come from the lost host's clock."""
-    lost = LostHostState(ProcessState.FATAL, 9 * MS, 7 * MS, "lost with beta")
+    lost = LostHostState(ProcessState.FATAL, 9 * MS, 7 * MS, "host beta stopped responding")
     infos = (replace(INFOS[2], lost=lost, decided="no address fits"),)
     view = replace(VIEW, intents=(Intent("process", "web:web_1", "disabled", 5, "beta"),))
     (fact,) = listed(perform(context_for(view, infos=infos), "get_process_facts", ["web:web_1"]))
-    assert (fact["event_time_ms"], fact["cause"]) == (7, "lost with beta")
+    assert (fact["event_time_ms"], fact["cause"]) == (7, "host beta stopped responding")
     assert (fact["decided"], fact["wanted"]) == ("no address fits", "disabled")
 
 

@@ -89,11 +89,11 @@ def test_start_restart_and_stop_work_and_record_the_user(hosts: Cluster, top: Te
     assert copies(hosts, "shop:web") == []
     history = hosts.by_name["beta"].rpc().supvisors.get_history
     for action in ("start", "restart", "stop"):
-        wait_for(lambda: f"({USER}): {action}" in str(history(3600)), action)  # noqa: B023
+        wait_for(lambda: f"({USER}) {action}" in str(history(3600)), action)  # noqa: B023
     top.press("w")
     top.wait("State of shop:web explained", "^Wanted +stopped", USER, "^gamma: yes")
     top.press(f"gt/{USER} reported")
-    top.wait("shop:web +stopped +operator alpha")
+    top.wait("shop:web +stopped +an operator")
     top.press("Enter")
 
 
@@ -102,7 +102,7 @@ def test_starting_an_application_shows_its_plan(hosts: Cluster, top: Terminal) -
     top.press("s", "y", "gl")
     top.wait(
         r"\[Plans 1\]",
-        "^  ◐ start batch +batch:first +1 +operator alpha",
+        "^  ◐ start batch +batch:first +1 +an operator",
         r"^◐ start of batch · starting batch:first \(1 waiting\)",
     )
     for live_host in hosts.by_name.values():

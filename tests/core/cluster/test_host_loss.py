@@ -213,12 +213,15 @@ def test_history_and_status_name_the_lost_host_as_the_reason() -> None:
     assert why is not None
     lost = why.transitions[-1]
     assert (lost.address, lost.before, lost.after) == ("gamma", S.RUNNING, S.UNKNOWN)
-    assert lost.why == "lost with gamma"
+    assert lost.why == "host gamma stopped responding"
     (there,) = (i for i in it.core.view().infos if i.address == "gamma")
     assert there.info.state is S.UNKNOWN
     assert there.lost == LostHostState(S.FATAL, 7 * 10**9, 7 * 10**9, lost.why)
     sent = [each for each in of(Publish, it.outputs) if isinstance(each.body, ProcessStatus)]
-    assert (sent[-1].body.state, sent[-1].facts.reason) == (S.FATAL, "lost with gamma")
+    assert (sent[-1].body.state, sent[-1].facts.reason) == (
+        S.FATAL,
+        "host gamma stopped responding",
+    )
 
 
 def test_history_names_the_supervisord_shutdown_as_the_reason_for_a_stop() -> None:
@@ -289,5 +292,5 @@ def test_process_lost_with_its_host_is_logged_once_although_the_loss_is_declared
     logged = of(LogEntry, it.outputs)
     assert sum(each.code == "host_lost" for each in logged) == 2
     assert [dict(each.facts) for each in logged if each.code == "process_presumed_ended"] == [
-        {"process": "shop:web", "to": "FATAL", "why": "lost with gamma"}
+        {"process": "shop:web", "to": "FATAL", "why": "host gamma stopped responding"}
     ]

@@ -221,7 +221,9 @@ def test_new_master_continues_a_shutdown_that_an_operator_requested() -> None:
     )
     done = it.run_for(6)
     assert done == ["stop shop:db at alpha", "shutdown  at gamma", "shutdown  at alpha"]
-    assert it.done[-1].cause == "operator gamma#3: shutdown"
+    assert it.done[-1].cause == (
+        "an operator requested a cluster shutdown [details: cluster_end request gamma#3]"
+    )
 
 
 def test_new_master_does_not_continue_a_shutdown_without_a_recorded_command() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy, without_details
 from tests.golden.steps import STEPS_MAX, step
 
 CASES = Path(__file__).parents[2] / "golden" / "cases"
@@ -59,12 +60,39 @@ def test_only_commands_are_attributed_to_an_operator(kind: CauseKind) -> None:
     text = explain.describe(Cause(5, kind, subject="shop:web", address="beta", strategy="STOP"))
     is_command = list(CauseKind).index(kind) <= list(CauseKind).index(CauseKind.MANUAL_STOP)
     assert text
-    assert text.startswith("operator") == is_command
+    assert text.startswith("an operator") == is_command
 
 
 def test_description_of_a_command_names_its_request_id_and_operator() -> None:
     cause = Cause(5, CauseKind.START_APPLICATION, "alpha#3", "ann", "shop")
-    assert explain.describe(cause) == "operator alpha#3 (ann): start_application shop"
+    assert explain.describe_in_detail(cause) == (
+        "an operator (ann) started shop [details: start_application request alpha#3]"
+    )
+
+
+@pytest.mark.parametrize("request_id", ["", "alpha#3"])
+@pytest.mark.parametrize("kind", [kind for kind in CauseKind if kind])
+def test_only_the_details_name_a_strategy_or_a_request(kind: CauseKind, request_id: str) -> None:
+    cause = Cause(5, kind, request_id, subject="shop:web", address="beta", strategy="INFANTICIDE")
+    sentence = explain.describe(cause, "shop:web", "gamma")
+    assert not re.search("[A-Z]{2}|[#_]", sentence)
+    detailed = explain.describe_in_detail(cause, "shop:web", "gamma")
+    assert without_details(detailed) == sentence
+    assert request_id in detailed
+    assert re.search("details: .*(INFANTICIDE|RESTART_|STOP|autorestart|self_fence)", detailed)
+
+
+@pytest.mark.parametrize(
+    ("started_on", "sentence"),
+    [
+        ("gamma", "moved from beta, which stopped responding"),
+        ("beta", "restarted after host beta stopped responding"),
+        ("", "host beta stopped responding"),
+    ],
+)
+def test_only_a_start_on_another_host_is_called_a_move(started_on: str, sentence: str) -> None:
+    cause = Cause(kind=CauseKind.HOST_LOST, subject="shop:web", address="beta")
+    assert explain.describe(cause, "shop:web", started_on) == sentence
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,8 @@ def test_missed_stop_is_applied_when_the_host_reconnects(action: str) -> None:
     assert it.execute_all() == []
     it.reconnect("beta")
     assert it.run_for(2) == ["stop shop:web at beta"]
-    assert it.done[-1].cause.startswith("operator alpha#1: stop")
+    assert it.done[-1].cause.startswith("an operator stopped shop")
+    assert it.done[-1].cause.endswith(" request alpha#1]")
     assert it.run_for(20) == []
 
 

@@ -200,7 +200,7 @@ def test_rolling_restart_is_rejected_while_a_restart_has_yet_to_stop_the_program
     restart = it.ask_master("restart_application", "shop")
     rolling = answered(it, it.ask_master("rolling_restart", "shop:db"))
     assert rolling.fault == "FAILED"
-    assert rolling.text.startswith("shop:db is already being restarted, by operator alpha#")
+    assert rolling.text.startswith("shop:db is already being restarted: an operator ")
     assert it.execute_all() == [
         "stop shop:web at alpha",
         "stop shop:db at alpha",
@@ -290,7 +290,7 @@ def test_stopping_one_application_during_a_restart_or_drain_leaves_the_others_ru
     assert it.where("shop:db") == ()
     assert it.where("office:mail") != ()
     assert answered(it, stop).fault == ""
-    overridden = "shop:db: it was stopped (operator alpha#2: stop_application shop)"
+    overridden = "shop:db: it was stopped (an operator stopped shop)"
     assert answered(it, restart).text == ("" if words[0] == "drain" else overridden)
 
 
@@ -471,7 +471,7 @@ def test_restart_fails_if_a_later_stop_overrides_it(
     it.set_intent("stopped", "shop:db")
     it.run_for(2)
     assert it.where("shop:db") == ()
-    assert "shop:db: it was stopped (operator alpha#2" in str(it.response(request))
+    assert "shop:db: it was stopped (an operator stopped shop" in str(it.response(request))
 
 
 def test_start_on_a_forbidden_host_does_not_suggest_a_move_there() -> None:

@@ -201,7 +201,7 @@ def test_program_with_instances_each_starts_on_every_host_without_a_conflict() -
 def test_start_command_carries_its_cause() -> None:
     it = shop(db=1)
     it.execute_all()
-    assert it.done[0].cause == "automatic start of shop"
+    assert it.done[0].cause == "started automatically with shop"
     assert it.why("shop:db").transitions[-1].why == it.done[0].cause
 
 

@@ -178,15 +178,16 @@ def test_nothing_is_starting_or_unschedulable_without_a_master() -> None:
 def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
     it = ManagedCluster(ranks(db=1, web=2), ON_REQUEST)
     it.ask_master("start_application", "shop")
-    why = "operator alpha#1: start_application shop"
+    why = "an operator started shop"
     assert it.core.view().plans == (
         PlanStatus("alpha#1", "start", "shop", (WEB,), (DB,), why, "start_application"),
     )
     it.execute_all()
     assert it.core.view().plans == ()
+    logged = f"{why} [details: start_application request alpha#1]"
     assert plan_notes(it) == [
-        ("plan_began", "shop", "start", why),
-        ("plan_ended", "shop", "start", why),
+        ("plan_began", "shop", "start", logged),
+        ("plan_ended", "shop", "start", logged),
     ]
 
 
@@ -207,8 +208,8 @@ def test_overridden_plan_is_logged_with_the_later_command() -> None:
         "plan_overridden",
         "shop",
         "start",
-        "operator alpha#1: start_application shop",
-        "operator alpha#2: stop_application shop",
+        "an operator started shop [details: start_application request alpha#1]",
+        "an operator stopped shop [details: stop_application request alpha#2]",
     )
 
 
@@ -218,7 +219,9 @@ def test_stop_that_arrives_after_a_later_start_is_logged() -> None:
     stop = Cause(5, CauseKind.STOP_APPLICATION, "beta#9", subject="shop")
     it.handle_input(it.peers["beta"].got(DesiredState("shop", stop=stop)))
     (note,) = (each for each in of(LogEntry, it.outputs) if each.code == "command_overridden")
-    assert dict(note.facts)["command"] == "operator beta#9: stop_application shop"
+    assert dict(note.facts)["command"] == (
+        "an operator stopped shop [details: stop_application request beta#9]"
+    )
 
 
 def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:

@@ -90,11 +90,11 @@ export function failureText(body: ApplicationBody | undefined): string {
 
 /** Returns why a process is in its state. The cause of a start does not explain a crash. */
 export function reasonOf({ body, facts }: ProcessStatus): string {
+  const reason = facts?.reason ?? "";
   return (
-    (body.statename === "EXITED" && exitText(facts) && `the process exited (${exitText(facts)})`) ||
+    (body.statename === "EXITED" && exitText(facts) && `The process exited (${exitText(facts)})`) ||
     healthOf(body)?.reason ||
-    facts?.reason ||
-    ""
+    reason.charAt(0).toUpperCase() + reason.slice(1)
   );
 }
 

@@ -14,6 +14,9 @@ import { type History, useHistory } from "../state/history";
 import { go, linkTo, linkWith, query } from "../state/route";
 import { STATES } from "./Processes";
 
+/** The request and the strategy that follow a reason. Only the tooltip shows them. */
+const DETAILS = / ?\[details: [^\]]*\]/g;
+
 export const HOUR_MS = 3_600_000;
 const SPANS_MS = [120_000, 900_000, 2 * HOUR_MS, 8 * HOUR_MS, 24 * HOUR_MS, 168 * HOUR_MS];
 const DEFAULT_SPAN_MS = 2 * HOUR_MS;
@@ -38,7 +41,7 @@ function EntryCells({ entry }: { entry: Entry }) {
         {tone ? <State name={what} tone={tone} /> : what}
         {host && ` on ${host}`}
       </Cell>
-      <Cell title={why}>{why}</Cell>
+      <Cell title={why}>{why.replace(DETAILS, "")}</Cell>
     </>
   );
 }

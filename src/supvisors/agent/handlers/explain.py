@@ -16,7 +16,7 @@ from supvisors.api import results
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import SlotStatus
-from supvisors.domain.model import ExitFacts, HealthState, Transition
+from supvisors.domain.model import ExitFacts, HealthState, Transition, without_details
 
 _NO_EXIT = ExitFacts()
 
@@ -77,7 +77,7 @@ def _member(
         "state": status.state.value if status else "",
         "reason": status.reason if status else "",
         "subject": status.subject if status else "",
-        "why": status.text if status else "",
+        "why": without_details(status.text) if status else "",
     }
 
 

@@ -131,7 +131,7 @@ class Plans:
             self._note(
                 "a plan was overridden",
                 plan,
-                explain.describe(plan.overridden_by),
+                explain.describe_in_detail(plan.overridden_by),
                 code="plan_overridden",
             )
         elif plan.failure:
@@ -143,7 +143,7 @@ class Plans:
         facts = (
             ("who", plan.who),
             ("verb", plan.action),
-            ("why", explain.describe(plan.cause, plan.application)),
+            ("why", explain.describe_in_detail(plan.cause, plan.application)),
             ("text", text),
         )
         self._outbox.note(reason, *facts, level="debug", code=code)

@@ -418,4 +418,4 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
 def _intent(cause: Cause, name: str, wanted: IntentState) -> Intent:
     by = cause.request.rpartition("#")[0] or cause.address
     kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
-    return Intent(kind, name, wanted, cause.timestamp, by, explain.describe(cause))
+    return Intent(kind, name, wanted, cause.timestamp, by, explain.describe_in_detail(cause))

@@ -143,7 +143,7 @@ class ProcessChangeHandler:
                 info.pid if state in PID_STATES else 0,
                 address.name,
             ),
-            ProcessFacts.of(info.exit, info.restarts, info.cause),
+            ProcessFacts.of(info.exit, info.restarts, info.reason),
         )
         self._publisher.process(process)
         self._publisher.loading(address)

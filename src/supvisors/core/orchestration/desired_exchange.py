@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, overridden
-from supvisors.core.orchestration.explain import describe
+from supvisors.core.orchestration.explain import describe_in_detail
 from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.protocol.messages import Call, CallResult, Location
 from supvisors.core.protocol.records import (
@@ -145,7 +145,7 @@ class DesiredExchange:
             desired.save()
         written = desired.take_written()
         for record in written:
-            why = describe(max(record.causes))
+            why = describe_in_detail(max(record.causes))
             self._outbox.note(
                 "desired state changed", ("name", _display_name(record)), ("why", why)
             )
@@ -164,8 +164,8 @@ class DesiredExchange:
             self._outbox.note(
                 "command overridden",
                 ("name", _display_name(after)),
-                ("command", describe(late)),
-                ("by", describe(max(after.start, after.stop))),
+                ("command", describe_in_detail(late)),
+                ("by", describe_in_detail(max(after.start, after.stop))),
                 code="command_overridden",
             )
             return
@@ -180,7 +180,7 @@ class DesiredExchange:
             "desired state received",
             ("name", _display_name(after)),
             ("wanted", state),
-            ("why", describe(cause)),
+            ("why", describe_in_detail(cause)),
             ("by", cause.request.partition("#")[0] or cause.address),
             level="debug",
             code="intent_received",

@@ -30,6 +30,7 @@ from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.domain.model import (
     BY_AUTOSTART,
     BY_COMMAND,
+    DETAILS,
     NO_INDEX,
     ConciliationStrategy,
     HealthState,
@@ -43,30 +44,74 @@ HOSTS_MAX: Final = 10
 
 _DEFAULT_RULE: Final = ProcessRule()
 
-#: The causes that are not commands of operators.
-_EVENTS: Final[Mapping[CauseKind, str]] = {
-    CauseKind.NONE: "",
-    CauseKind.MANUAL_START: BY_COMMAND,
-    CauseKind.MANUAL_STOP: BY_COMMAND,
-    CauseKind.AUTOSTART: BY_AUTOSTART,
-    CauseKind.UPDATE: "restart after an update on {address}",
-    CauseKind.RULES: "automatic start",
-    CauseKind.COLD_START: "automatic start after all directors were down",
-    CauseKind.CRASH: "RESTART_PROCESS: {subject} failed on {address}",
-    CauseKind.AUTORESTART: "autorestart: {subject} exited on {address}",
-    CauseKind.HOST_LOST: "RESTART_PROCESS: {subject} was lost with {address}",
-    CauseKind.HOST_SHUT_DOWN: "RESTART_PROCESS: {subject} ended with the shutdown of {address}",
-    CauseKind.HOST_RETURNED: "automatic start after {address} returned",
-    CauseKind.SUPERVISORD_DIED: "the supervisord of {address} died",
-    CauseKind.SELF_FENCE: "self_fence: {subject} lost its lease on {address}",
-    CauseKind.FAILURE_RESTARTS_APPLICATION: "RESTART_APPLICATION: {subject} failed on {address}",
-    CauseKind.FAILURE_STOPS_APPLICATION: "STOP_APPLICATION: {subject} failed on {address}",
-    CauseKind.START_FAILURE_STOPS_APPLICATION: "STOP: {subject} could not be started",
-    CauseKind.UPDATE_RESTARTS_APPLICATION: "automatic start after an update on {address}",
-    CauseKind.HOME_CHANGED: "automatic start after the application left {address}",
-    CauseKind.HOME_FAILED: "the application leaves {address}, where {subject} keeps failing",
-    CauseKind.CONFLICT: "{strategy}: {subject} ran on several hosts",
-    CauseKind.HOST_RECONNECTED: "{address} returned with a copy that had been replaced",
+#: For each cause that is not an operator's command, a sentence and the rule that applied. No
+#: sentence starts with a name, because the web UI capitalises the first letter.
+_EVENTS: Final[Mapping[CauseKind, tuple[str, str]]] = {
+    CauseKind.NONE: ("", ""),
+    CauseKind.MANUAL_START: (BY_COMMAND, ""),
+    CauseKind.MANUAL_STOP: (BY_COMMAND, ""),
+    CauseKind.AUTOSTART: (BY_AUTOSTART, ""),
+    CauseKind.UPDATE: ("restarted after a configuration update on {address}", ""),
+    CauseKind.RULES: ("started automatically", ""),
+    CauseKind.COLD_START: ("started automatically after all directors were down", ""),
+    CauseKind.CRASH: ("restarted after {subject} failed on {address}", "RESTART_PROCESS"),
+    CauseKind.AUTORESTART: ("restarted after {subject} exited on {address}", "autorestart"),
+    CauseKind.HOST_LOST: ("host {address} stopped responding", "RESTART_PROCESS"),
+    CauseKind.HOST_SHUT_DOWN: ("host {address} was shut down", "RESTART_PROCESS"),
+    CauseKind.HOST_RETURNED: ("started automatically after {address} returned", ""),
+    CauseKind.SUPERVISORD_DIED: ("the supervisord of {address} died", ""),
+    CauseKind.SELF_FENCE: ("host {address} lost contact with the master", "self_fence"),
+    CauseKind.FAILURE_RESTARTS_APPLICATION: (
+        "the application restarts because {subject} failed on {address}",
+        "RESTART_APPLICATION",
+    ),
+    CauseKind.FAILURE_STOPS_APPLICATION: (
+        "the application stops because {subject} failed on {address}",
+        "STOP_APPLICATION",
+    ),
+    CauseKind.START_FAILURE_STOPS_APPLICATION: (
+        "the application stops because {subject} could not be started",
+        "STOP",
+    ),
+    CauseKind.UPDATE_RESTARTS_APPLICATION: (
+        "the application restarts after a configuration update on {address}",
+        "",
+    ),
+    CauseKind.HOME_CHANGED: ("started automatically after the application left {address}", ""),
+    CauseKind.HOME_FAILED: ("the application leaves {address}, where {subject} keeps failing", ""),
+    CauseKind.CONFLICT: ("more than one host ran {subject}", ""),
+    CauseKind.HOST_RECONNECTED: ("host {address} returned with a copy that had been replaced", ""),
+    CauseKind.CLUSTER_END: ("the cluster stops because {subject} failed on {address}", ""),
+}
+
+#: For each command, what the operator did.
+_COMMANDS: Final[Mapping[CauseKind, str]] = {
+    CauseKind.START_APPLICATION: "started {target}",
+    CauseKind.STOP_APPLICATION: "stopped {target}",
+    CauseKind.RESTART_APPLICATION: "restarted {target}",
+    CauseKind.START_ALL: "started all applications",
+    CauseKind.STOP_ALL: "stopped all applications",
+    CauseKind.START: "started {target}",
+    CauseKind.STOP: "stopped {target}",
+    CauseKind.RESTART: "restarted {target}",
+    CauseKind.ROLLING_RESTART: "began a rolling restart of {target}",
+    CauseKind.MOVE: "moved {target}",
+    CauseKind.ENABLE: "enabled {target}",
+    CauseKind.DISABLE: "disabled {target}",
+    CauseKind.SCALE: "scaled {target} to {count}",
+    CauseKind.DRAIN: "drained {target}",
+    CauseKind.UNDRAIN: "ended the drain of {target}",
+    CauseKind.RESTORED_DRAIN: "restored the drain of {target} from a backup",
+    CauseKind.CLUSTER_END: "requested a cluster {target}",
+    CauseKind.CONFLICT: "resolved the conflict of {target}",
+}
+
+#: For each cause that moves programs to other hosts, what happened to the host that they left.
+_MOVES: Final[Mapping[CauseKind, str]] = {
+    CauseKind.HOST_LOST: "stopped responding",
+    CauseKind.HOST_SHUT_DOWN: "was shut down",
+    CauseKind.SELF_FENCE: "lost contact with the master",
+    CauseKind.DRAIN: "{operator} drained",
 }
 
 _START: Final = "run 'supvisors start {name}' to start it"
@@ -107,7 +152,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "raise the count with 'supvisors scale {subject} N'",
     ),
     (State.STOPPED, Reason.HALTED): (
-        "the failure of {subject} stopped the application ({cause})",
+        "the failure of {subject} stopped the application{details}",
         "fix {subject}, then run 'supvisors start {application}'",
     ),
     (State.STOPPED_BY_OPERATOR, Reason.NONE): ("it was stopped on {host} ({cause})", _START),
@@ -247,29 +292,43 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
 }
 
 
-def describe(cause: Cause, name: str = "") -> str:
-    """Return the reason for a start or stop as text for operators, or '' if there is none.
+def describe(cause: Cause, name: str = "", started_on: str = "") -> str:
+    """Return the reason for a start or stop as a sentence for operators, or '' if there is none.
 
     Args:
         name: the application or namespec to which the cause applies, if there is one.
+        started_on: the host on which the cause starts that program, if it does.
     """
+    operator = f"an operator ({cause.operator})" if cause.operator else "an operator"
     if cause.kind is CauseKind.RULES and name:
-        return f"automatic start of {name.partition(':')[0]}"
-    if cause.kind in _EVENTS and not cause.request:
-        text = _EVENTS[cause.kind]
-        return text.format(subject=cause.subject, address=cause.address, strategy=cause.strategy)
-    if cause.kind is CauseKind.CLUSTER_END and cause.strategy in CLUSTER_STRATEGIES:
-        return f"{cause.strategy}: {cause.subject} failed on {cause.address}"
-    operator = f"operator {cause.request}".rstrip()
-    if cause.operator:
-        operator += f" ({cause.operator})"
-    if cause.kind is CauseKind.CLUSTER_END and cause.subject:
-        return f"{operator}: {cause.subject}"
-    action = "conciliate" if cause.kind is CauseKind.CONFLICT else cause.kind.value
-    text = f"{operator}: {action} {cause.subject or cause.address}".rstrip()
-    if cause.address and cause.subject not in ("", cause.address):
-        text += f" {'to' if cause.kind is CauseKind.MOVE else 'on'} {cause.address}"
-    return f"{text} {cause.count}" if cause.kind is CauseKind.SCALE else text
+        return f"started automatically with {name.partition(':')[0]}"
+    if cause.kind in _MOVES and started_on not in ("", cause.address):
+        return f"moved from {cause.address}, which {_MOVES[cause.kind].format(operator=operator)}"
+    if _is_event(cause):
+        text = _EVENTS[cause.kind][0].format(subject=cause.subject, address=cause.address)
+        return f"restarted after {text}" if started_on and cause.kind in _MOVES else text
+    target = cause.subject or cause.address
+    if cause.address not in ("", target):
+        target += f" {'to' if cause.kind is CauseKind.MOVE else 'on'} {cause.address}"
+    return f"{operator} {_COMMANDS[cause.kind].format(target=target, count=cause.count)}".rstrip()
+
+
+def describe_in_detail(cause: Cause, name: str = "", started_on: str = "") -> str:
+    """Return the sentence of `describe`, followed by the request and the strategy, if any."""
+    return describe(cause, name, started_on) + _details(cause)
+
+
+def _details(cause: Cause) -> str:
+    request = f"{cause.kind.value} request {cause.request}" if cause.request else ""
+    rule = _EVENTS[cause.kind][1] if _is_event(cause) else ""
+    details = ", ".join(filter(None, (request, rule or cause.strategy)))
+    return f"{DETAILS}{details}]" if details else ""
+
+
+def _is_event(cause: Cause) -> bool:
+    if cause.kind is CauseKind.CLUSTER_END:
+        return cause.strategy in CLUSTER_STRATEGIES
+    return cause.kind in _EVENTS and not (cause.request and cause.kind in _COMMANDS)
 
 
 def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
@@ -304,6 +363,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
+        details=_details(status.cause),
         policy=_policy(slot.rule, status.reason),
         last_failure=last_failure(outcome),
         next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",

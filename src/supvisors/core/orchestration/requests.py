@@ -565,7 +565,7 @@ class Requests:
             restart = outcome.slot.desired.restart
             if outcome.status.state is State.STOPPING and outcome.status.cause == restart:
                 text = (
-                    f"{process.namespec} is already being restarted, by {explain.describe(restart)}"
+                    f"{process.namespec} is already being restarted: {explain.describe(restart)}"
                     ". Hint: follow that restart with 'supvisors status --plans', then try again"
                 )
                 raise RequestRejectedError("FAILED", text)

@@ -8,7 +8,7 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.orchestration.explain import describe
+from supvisors.core.orchestration.explain import describe_in_detail
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import Key
 from supvisors.core.reconciler.model import PENDING_MAX, Command, Outcome
@@ -88,6 +88,7 @@ class CommandSender:
     def _send(self, identity: _Identity, command: Command) -> None:
         run = command.run
         namespec = identity[0][1]
+        started_on = run.address if command.action == "start" else ""
 
         def on_response(_result: CallResult) -> None:
             self._repeats.append((self._clock.now + REPEAT_S, identity))
@@ -100,7 +101,7 @@ class CommandSender:
             self._desired.arguments(namespec, run.address) if command.action == "start" else "",
             on_response,
             self._leadership.vote,
-            cause=describe(run.stop_requested or run.cause, namespec),
+            cause=describe_in_detail(run.stop_requested or run.cause, namespec, started_on),
             run=RunCommand(
                 run.incarnation,
                 run.run_id,

@@ -14,7 +14,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.orchestration.explain import describe
+from supvisors.core.orchestration.explain import describe_in_detail
 from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
 from supvisors.core.protocol.records import Cause, ClusterRecord
 from supvisors.core.reconciler.cluster_end import RESTART_INTERVAL_S
@@ -34,9 +34,11 @@ def ending_after(crashes: Sequence[Cause], shared: Shared, table: Table) -> Clus
     """
     for cause in crashes:
         if cause.strategy == RunningFailureStrategy.SHUTDOWN:
-            shared.outbox.note("shutting down the cluster", ("why", describe(cause)), level="warn")
+            shared.outbox.note(
+                "shutting down the cluster", ("why", describe_in_detail(cause)), level="warn"
+            )
             return ClusterStop("shutdown", cause)
-    why = "why", describe(crashes[0])
+    why = "why", describe_in_detail(crashes[0])
     stored = table.get(ClusterRecord().key)
     record = stored if isinstance(stored, ClusterRecord) else ClusterRecord()
     now_ns = shared.clock.wall_ns
@@ -142,7 +144,7 @@ class SystemStop:
     def _send_command(self, address: Address, ending: ClusterStop) -> None:
         on_response = partial(self._handle_response, address.name)
         leader = self._leader()
-        cause = describe(ending.cause)
+        cause = describe_in_detail(ending.cause)
         self._calls.call(address, ending.action, "", "", on_response, leader, cause=cause)
 
     def _handle_response(self, name: str, _response: CallResult) -> None:

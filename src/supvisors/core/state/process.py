@@ -228,7 +228,7 @@ class Process:
             return self.decision
         address = self.newest if self.present else self._last
         forced = self.forced.get(address)
-        return forced.why if forced is not None else self.infos[address].cause
+        return forced.why if forced is not None else self.infos[address].reason
 
     @property
     def _last(self) -> Address:

@@ -299,7 +299,8 @@ class ProcessTable:
         """
         touched = []
         name = address.name
-        why = f"the supervisord of {name} was shut down" if left else f"lost with {name}"
+        lost = f"host {name} stopped responding"
+        why = f"the supervisord of {name} was shut down" if left else lost
         for process in self.known_to(address):
             if not process.is_alive_at(address):
                 continue

@@ -235,7 +235,7 @@ class Takeover:
         if process.state == ProcessStates.RUNNING and self._tracker.is_stopped(entry.namespec):
             # An operator's stop was in progress when the previous agent exited.
             self._tracker.stop_by_command(entry.namespec)
-            hooks.causes.set_cause("operator: a stop that began under the previous supervisord")
+            hooks.causes.set_cause("an operator stopped it under the previous supervisord")
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
         if _AGENT in self._replacing:
