@@ -198,7 +198,10 @@ def test_a_crash_ends_the_cluster_in_spite_of_autorestart(strategy: str, state: 
     done = cluster.run_for(5)
     assert done[0] == f"stop {WEB} at alpha"
     assert done[-1] == f"{strategy.lower()}  at alpha"
-    assert cluster.done[-1].cause == f"{strategy}: {DB} failed on alpha"
+    assert (
+        cluster.done[-1].cause
+        == f"the cluster stops because {DB} failed on alpha [details: {strategy}]"
+    )
 
 
 def test_a_program_keeps_its_autorestart_on_a_host_that_its_index_does_not_select() -> None:

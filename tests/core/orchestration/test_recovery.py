@@ -154,7 +154,7 @@ def test_service_moves_when_its_end_in_a_shutdown_is_reported() -> None:
     assert it.execute_all() == []
     it.report_states(WEB, "beta", S.STOPPING, S.STOPPED)
     assert it.execute_all() == [f"start {WEB} at gamma"]
-    assert "ended with the shutdown of beta" in it.why(WEB).slots[0].text
+    assert "host beta was shut down" in it.why(WEB).slots[0].text
 
 
 @pytest.mark.parametrize("distribution", [Distribution.ALL_INSTANCES, Distribution.SINGLE_INSTANCE])
