@@ -139,10 +139,10 @@ def test_a_full_status_shows_all_tables_and_warnings() -> None:
     assert shown(STATUS) == [
         "Supvisors  Down  OPERATION  master alpha",
         "",
-        "HOST   STATE    LOADING  LAST SEEN",
-        "alpha  RUNNING     15 %  0.4 s ago  master, drained",
-        "beta   SILENT       0 %  42 s ago   drained",
-        "gamma  UNKNOWN      0 %  never",
+        "HOST   STATE    RESERVED  LAST SEEN",
+        "alpha  RUNNING      15 %  0.4 s ago  master, drained",
+        "beta   SILENT        0 %  42 s ago   drained",
+        "gamma  UNKNOWN       0 %  never",
         "",
         "APPLICATION  HEALTH   STATE    COPIES  FAILURES",
         "station      Down     RUNNING  1/2     major, minor",
@@ -162,13 +162,21 @@ def test_a_full_status_shows_all_tables_and_warnings() -> None:
     ]
 
 
+def test_reserved_capacity_is_hidden_if_no_host_has_any() -> None:
+    status = changed(addresses=[{**body, "loading": 0} for body in STATUS["addresses"]])
+    assert shown(status)[2:4] == [
+        "HOST   STATE    LAST SEEN",
+        "alpha  RUNNING  0.4 s ago  master, drained",
+    ]
+
+
 def test_differing_rules_digests_are_shown_per_host() -> None:
     rules = {"alpha": "3f2a9c0d11aa", "gamma": ""}
     assert shown(changed(rules=rules))[2:6] == [
-        "HOST   STATE    LOADING  LAST SEEN  RULES",
-        "alpha  RUNNING     15 %  0.4 s ago  3f2a9c0d11aa  master, drained",
-        "beta   SILENT       0 %  42 s ago                 drained",
-        "gamma  UNKNOWN      0 %  never      none",
+        "HOST   STATE    RESERVED  LAST SEEN  RULES",
+        "alpha  RUNNING      15 %  0.4 s ago  3f2a9c0d11aa  master, drained",
+        "beta   SILENT        0 %  42 s ago                 drained",
+        "gamma  UNKNOWN       0 %  never      none",
     ]
     assert shown(changed(rules={"alpha": ""})) == shown(STATUS)  # no host has rules
 

@@ -91,8 +91,7 @@ def test_text_status_shows_hosts_applications_and_processes(shared: LiveHost) ->
     lines = [" ".join(line.split()) for line in done.stdout.splitlines()]
     assert lines[0] == "Supvisors Healthy OPERATION master alpha"
     address = next(line for line in lines if line.startswith("alpha "))
-    assert address.startswith("alpha RUNNING 0 % ")
-    assert address.endswith(" s ago master")
+    assert re.fullmatch(r"alpha RUNNING [\d.]+ s ago master", address)
     assert "camera Healthy RUNNING 1" in lines
     assert lines[-1].startswith(f"camera:camera RUNNING 1 alpha {shared.info('camera')['pid']} 0:")
     for words in ("--all", "supvisors"):

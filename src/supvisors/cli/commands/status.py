@@ -227,14 +227,15 @@ def show_status(
     # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
     running = {b["address_name"] for b in found["addresses"] if b["statename"] == "RUNNING"}
     absent = set(found["absent"]) - running
+    reserved = ["RESERVED"] if any(body["loading"] for body in found["addresses"]) else []
     print_table(
         console,
-        ("HOST", "STATE", "LOADING", "LAST SEEN", *(["RULES"] if has_rules else []), ""),
+        ("HOST", "STATE", *reserved, "LAST SEEN", *(["RULES"] if has_rules else []), ""),
         (
             (
                 printable(name := body["address_name"]),
                 state_text(body),
-                f"{body['loading']} %",
+                *([f"{body['loading']} %"] if reserved else []),
                 _age(body["local_time"], now_ms),
                 *([_digest(rules.get(name))] if has_rules else []),
                 _host_labels(name, master, intents, absent),

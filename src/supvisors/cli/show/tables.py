@@ -27,7 +27,7 @@ MS_PER_S: Final = 1000
 _GAP: Final = 2
 #: The titles of the numeric columns, which are right-aligned.
 _RIGHT_ALIGNED: Final = frozenset(
-    {"LOADING", "PID", "UPTIME", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
+    {"RESERVED", "PID", "UPTIME", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
 )
 
 
