@@ -191,6 +191,26 @@ def test_log_flood_is_dropped_or_skipped_with_a_note(context: BrowserContext, ho
     expect(log.get_by_role("paragraph")).to_contain_text(["output was skipped", "y", "the end"])
 
 
+def test_heap_stays_bounded_during_a_long_search(context: BrowserContext, host: Host) -> None:
+    tab, log = tail(context, host)
+    session = context.new_cdp_session(tab.page)
+
+    def heap_after_refill(turn: int) -> float:
+        """Replace every line of the viewer, and return the heap size in bytes."""
+        lines = (b"GET /basket?page=%d turn %d\n" % (n, turn) for n in range(50_001))
+        with (host.supervisord.directory / "echo.log").open("ab") as file:
+            file.write(b"".join(lines))
+        expect(log).to_contain_text(f"page=50000 turn {turn}")
+        session.send("HeapProfiler.collectGarbage")
+        return float(session.send("Runtime.getHeapUsage")["usedSize"])
+
+    plain = heap_after_refill(0)
+    tab.main.get_by_label("Search the output").fill("page=")
+    sizes = [heap_after_refill(turn) for turn in range(1, 5)]
+    assert max(sizes) < 1.5 * plain, (plain, sizes)
+    assert sizes[-1] < 1.1 * sizes[0], sizes
+
+
 def test_log_rotation_and_deletion_are_shown(context: BrowserContext, host: Host) -> None:
     lines = tail(context, host)[1].get_by_role("paragraph")
     file = host.supervisord.directory / "echo.log"

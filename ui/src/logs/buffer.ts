@@ -2,7 +2,7 @@
 import type { Output } from "../api/types";
 import { pluralize, printable } from "../state/format";
 import { AnsiDecoder, type Style, splitUnfinished } from "./ansi";
-import { classify, type Level, TRACEBACK } from "./structure";
+import { classify, type Level, TRACEBACK, timestampOf } from "./structure";
 
 export const LINE_CHARS_MAX = 4000;
 export const LINES_MAX = 50_000;
@@ -44,8 +44,24 @@ const EMPTY = { text: "", runs: NO_RUNS, truncatedChars: 0, level: "", isJson: f
 /** Estimates the memory of a line, in characters. */
 const weightOf = (line: Line) => line.text.length + 24 * line.runs.length;
 
+/**
+ * Returns the time of each line, or NaN if its log has no timestamps. A line without a timestamp
+ * has the time of the line before it in its log, or else the first time in that log.
+ */
+function timesOf(lines: readonly Line[]): number[] {
+  const nowMs = Date.now();
+  const [first, last] = [new Map<Source, number>(), new Map<Source, number>()];
+  const times = lines.map(({ source, text, isNote }) => {
+    const timeMs = (!isNote && timestampOf(text, nowMs)) || last.get(source);
+    if (timeMs) last.set(source, timeMs);
+    if (timeMs && !first.has(source)) first.set(source, timeMs);
+    return timeMs;
+  });
+  return lines.map(({ source }, index) => times[index] ?? first.get(source) ?? Number.NaN);
+}
+
 export class LogBuffer {
-  /** In the order of their arrival. */
+  /** In the order of their arrival, unless `mergeByTime` has moved them. */
   lines: Line[] = [];
   /** How many of the oldest lines were dropped to stay within the limits. */
   dropped = 0;
@@ -63,11 +79,26 @@ export class LogBuffer {
     return line;
   }
 
-  remove(line: Line): void {
-    const index = this.lines.lastIndexOf(line);
-    if (index < 0) return;
-    this.lines.splice(index, 1);
-    this.weight -= weightOf(line);
+  removeLastOf(source: Source): void {
+    const index = this.lines.findLastIndex((line) => line.source === source);
+    if (index >= 0) this.weight -= weightOf(this.lines.splice(index, 1)[0] as Line);
+  }
+
+  /** Moves the lines of one log between those of the others. Each log keeps its own order. */
+  mergeByTime(source: Source): void {
+    const own = this.lines.filter((line) => line.source === source);
+    const others = this.lines.filter((line) => line.source !== source);
+    if (!others.length) return;
+    const [ownTimes, otherTimes] = [timesOf(own), timesOf(others)];
+    const merged: Line[] = [];
+    let next = 0;
+    for (const [index, line] of others.entries()) {
+      while ((ownTimes[next] ?? Number.NaN) < (otherTimes[index] as number))
+        merged.push(own[next++] as Line);
+      merged.push(line);
+    }
+    // A search relies on increasing keys.
+    this.lines = merged.concat(own.slice(next)).map((line) => ({ ...line, key: ++this.lastKey }));
   }
 
   removeSource(source: Source): void {
@@ -101,6 +132,8 @@ export class Source {
   private isInTraceback = false;
   private obstacle = "";
   private behindChars = 0;
+  /** How much more may arrive of the output that was written before the log was opened. */
+  private earlierChars = FIRST_BYTES;
 
   constructor(
     private readonly buffer: LogBuffer,
@@ -132,6 +165,8 @@ export class Source {
     if (isRotated && offset) this.note("the log was rotated");
     this.write(text);
     if (isRotated && !offset) this.note("the log was rotated");
+    if (text && this.earlierChars > 0) this.buffer.mergeByTime(this);
+    this.earlierChars = more ? this.earlierChars - text.length : 0;
     this.place = { offset, file };
     this.obstacle = "";
   }
@@ -182,7 +217,7 @@ export class Source {
   /** Appends a line that consists of the open line, if any, and of `part`. */
   private extend(part: string): Line {
     let { text, truncatedChars, runs } = this.open ?? EMPTY;
-    if (this.open) this.buffer.remove(this.open);
+    if (this.open) this.buffer.removeLastOf(this);
     const add = (piece: string, style: Style | undefined) => {
       if (this.isReturned) ({ text, truncatedChars, runs } = EMPTY);
       this.isReturned = false;

@@ -12,7 +12,7 @@ import {
 } from "./buffer";
 import { divide, findMatches, patternOf } from "./matches";
 import { expand, parseSelection } from "./selection";
-import { classify, jsonTokens } from "./structure";
+import { classify, jsonTokens, timestampOf } from "./structure";
 
 const piece = (text: string, offset = 1, file = "1@a", gap = false) => ({
   address: file.slice(2),
@@ -198,4 +198,40 @@ test("a carriage return replaces the line, wherever a chunk ends", () => {
     expect(texts()).toEqual(["done", "next"]);
     expect(buffer.lines[0]?.runs).toMatchObject([{ start: 0, style: { fg: "187, 0, 0" } }]);
   }
+});
+
+test("earlier output is merged by time, and a traceback stays with its line", () => {
+  const { buffer, out, err, texts } = logs("cut\n12:00:01 a\n12:00:03 c\n  more\n12:00:05 op");
+  err.apply({ ...piece("12:00:00 first\n12:00:02 b\nTraceback\n"), more: true });
+  err.apply(piece("KeyError\n12:00:04 d\n"));
+  out.apply(piece("en\n"));
+  err.apply(piece("11:00:00 live\n"));
+  const words = texts().map((text) => text.split(" ").at(-1));
+  expect(words.join(" ")).toBe("first cut a b Traceback KeyError c more d open live");
+  const keys = buffer.lines.map((line) => line.key);
+  expect(keys).toEqual(keys.toSorted((a, b) => a - b));
+});
+
+test("merging never reorders the lines of one log, or a log without timestamps", () => {
+  const { buffer, err, texts } = logs("12:00:05 a\n12:00:01 b\n");
+  err.apply(piece("x\ny\n"));
+  new Source(buffer, "shop:web", "stdout").apply(piece("12:00:03 c\n12:00:09 d\n"));
+  expect(texts()).toEqual(["12:00:03 c", "12:00:05 a", "12:00:01 b", "x", "y", "12:00:09 d"]);
+});
+
+test.each([
+  ["2026-01-31T12:00:00.25Z up", "2026-01-31T12:00:00.250Z"],
+  ["INFO [2026-01-31 12:00:00,250] up since 2020-01-01 00:00:00", "2026-01-31T12:00:00.250"],
+  ["2026/01/31 12:00:00 +0100 up", "2026-01-31T11:00:00Z"],
+  ["2026-01-31 12:00:00.250 UTC [7] LOG: up", "2026-01-31T12:00:00.250Z"],
+  ['{"due": "2020-01-01 00:00:00", "time": "2026-01-31T12:00:00Z"}', "2026-01-31T12:00:00Z"],
+  ['{"ts": 1769860800.25}', "2026-01-31T12:00:00.250Z"],
+  ['{"time": 1769860800250}', "2026-01-31T12:00:00.250Z"],
+  ["[23:59:00] before midnight", "2026-01-31T23:59:00"],
+  ["00:01:00 after midnight", "2026-02-01T00:01:00"],
+  ['  due = "2026-01-31 12:00:00"', "none"],
+  ["took 00:00:05", "none"],
+  ["2026-13-45 99:00:00", "none"],
+])("the timestamp of '%s' is %s", (text, expected) => {
+  expect(timestampOf(text, Date.parse("2026-02-01T00:05:00"))).toBe(Date.parse(expected));
 });

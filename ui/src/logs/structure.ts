@@ -1,4 +1,4 @@
-// Recognises the level of a line and the fields of a JSON line.
+// Recognises the level and the timestamp of a line, and the fields of a JSON line.
 
 /** In ascending order; "" is a line without a level. */
 export const LEVELS = ["", "debug", "info", "warning", "error"] as const;
@@ -54,6 +54,38 @@ export function classify(
   const [, upper, marked, leading] = LEVEL.exec(text.slice(0, LEVEL_CHARS_MAX)) ?? [];
   const level = BY_NAME.get((upper ?? marked ?? leading ?? "").toLowerCase());
   return { level: level ?? (CONTINUATION.test(text) ? before : ""), isJson: false };
+}
+
+const TIME = String.raw`(\d\d:\d\d:\d\d)(?:[.,](\d+))?`;
+/** `2026-01-31T12:00:00.123Z` or `2026/01/31 12:00:00`, near the start of an unindented line. */
+const DATED = new RegExp(
+  String.raw`^(?:\S.{0,39}?)??(\d{4}[-/]\d\d[-/]\d\d)[T ]${TIME} ?(Z\b|UTC|[+-]\d\d:?\d\d)?`,
+);
+const UNDATED = new RegExp(String.raw`^\[?${TIME}`);
+const DAY_MS = 86_400_000;
+
+/**
+ * Returns a line's timestamp in POSIX ms, or NaN if it has none. A timestamp without a zone is in
+ * the browser's zone. One without a date is on the day that puts it closest to `nowMs`.
+ */
+export function timestampOf(text: string, nowMs: number): number {
+  const fields = parseObject(text);
+  const value = fields
+    ? (fields.time ?? fields.timestamp ?? fields.ts ?? fields["@timestamp"])
+    : text;
+  // pino writes milliseconds, and zap writes seconds.
+  if (typeof value === "number") return value < 1e11 ? value * 1000 : value;
+  if (typeof value !== "string") return Number.NaN;
+  const fractionMs = (digits = "") => 1000 * Number(`0.${digits}`);
+  const [, date, time, fraction, zone = ""] = DATED.exec(value) ?? [];
+  if (date) {
+    const offset = zone.replace("UTC", "Z").replace(/(\d\d)(\d\d)/, "$1:$2");
+    return Date.parse(`${date.replaceAll("/", "-")}T${time}${offset}`) + fractionMs(fraction);
+  }
+  const [, clock, digits] = UNDATED.exec(value) ?? [];
+  if (!clock) return Number.NaN;
+  const todayMs = Date.parse(`${new Date(nowMs).toDateString()} ${clock}`) + fractionMs(digits);
+  return todayMs + DAY_MS * Math.round((nowMs - todayMs) / DAY_MS);
 }
 
 /** A part of a JSON line, from `start` until the next token. */
