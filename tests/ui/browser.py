@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,6 +21,8 @@ from tests.web.harness import Caller
 
 ARTEFACTS = ROOT / "build" / "screenshots"
 VIEWS = "overview hosts applications processes timeline settings".split()
+#: The tables list these only while they have a problem.
+OWN = re.compile(r"supvisors(_http)?(:|$)")
 VIOLATIONS = """addEventListener("securitypolicyviolation",
     (event) => reportError(new Error(`CSP: ${event.violatedDirective} ${event.blockedURI}`)))"""
 #: Messages of success would fade before a test on a busy machine has read them.
@@ -139,7 +142,9 @@ class Tab:
                 if view == "Applications"
                 else row[1][2:].removesuffix(", last known")
                 for row in rows
+                if not OWN.match(row[0])
             }
+        rows = [row for row in rows if not OWN.match(row[0])]
         places = {row[0]: row[2].replace(" (last known)", "") for row in rows if row[2] != "—"}
         return shown | {"places": {name: set(on.split(", ")) for name, on in places.items()}}
 
@@ -165,6 +170,8 @@ class Tab:
 
 def _expected_from_status(conf: Path) -> dict[str, Any]:
     status = json.loads(run("status", "--json", "-c", conf).stdout)
+    for key in ("applications", "processes"):
+        status[key] = [each for each in status[key] if not OWN.match(each["application_name"])]
     hosts = {each["address_name"]: each["statename"] for each in status["addresses"]}
     named = {f"{p['application_name']}:{p['process_name']}": p for p in status["processes"]}
     count = f"{list(hosts.values()).count('RUNNING')}/{len(hosts)} hosts"

@@ -44,6 +44,48 @@ def confirm(tab: Tab, label: str, name: str, *steps: str) -> None:
     finish(tab, f"{label} {name}")
 
 
+def test_own_processes_are_listed_only_by_a_search(tab: Tab) -> None:
+    for view, name in (("processes", "shop:db"), ("applications", "shop")):
+        tab.go(view)
+        expect(tab.row(name)).to_be_visible()
+        assert "supvisors" not in tab.main.get_by_role("grid").inner_text()
+        assert "hidden" not in tab.main.inner_text()
+        tab.main.get_by_label("Search").fill("supvisors")
+        expect(tab.main.get_by_role("grid")).to_contain_text("supvisors_http")
+    tab.go("hosts?show=host:beta")
+    expect(tab.detail).to_contain_text("shop:db")
+    assert "supvisors" not in tab.detail.inner_text()
+
+
+def test_capacity_is_not_shown_unless_a_rule_reserves_it(tab: Tab) -> None:
+    for view in ("overview", "hosts", "hosts?show=host:beta"):
+        tab.go(view)
+        tab.wait_answered()
+        assert not re.search(r"(?i)\bloading|reserved", tab.page.inner_text("body")), view
+
+
+def test_process_panel_shows_rare_actions_and_tabs_on_request(tab: Tab) -> None:
+    tab.row("shop:db").click()
+    buttons = tab.detail.locator(".acts").get_by_role("button")
+    tabs = tab.detail.get_by_role("navigation").get_by_role("link")
+    expect(buttons).to_have_text(["Start", "Restart", "Stop", "More"])
+    expect(tabs).to_have_text(["Why", "Tail", "Copies"])
+    tab.button("More actions").click()
+    expect(buttons).to_contain_text(["Move", "Start on gamma", "Enable", "Disable"])
+    tab.button("More tabs").click()
+    tabs.get_by_text("Rules").click()
+    tab.button("More tabs").click()
+    expect(tabs).to_have_text(["Why", "Tail", "Copies", "Rules"])
+
+
+def test_logs_are_reached_from_the_navigation(tab: Tab) -> None:
+    tab.header.get_by_role("link", name="Logs").click()
+    tab.button("Choose processes").click()
+    tab.dialog.get_by_label("shop:db").check()
+    tab.button("Done").click()
+    expect(tab.main.get_by_role("log")).to_contain_text("open at beta")
+
+
 def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, shop: Shop) -> None:
     tab.row("shop:db").click()
     first = shop.pids("shop:db")
@@ -55,6 +97,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     confirm(tab, "Stop", "shop:db")
     assert not shop.places("shop:db")
     expect(tab.detail).to_contain_text("eve by http")
+    tab.button("More actions").click()
     confirm(tab, "Disable", "shop:db")
     expect(tab.button("Start")).to_have_attribute("title", "the process is disabled")
     assert "disabled" in run("start", "shop:db", "-c", shop.conf).stderr
@@ -71,6 +114,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
 def test_a_program_is_scaled_down_and_up(tab: Tab, shop: Shop) -> None:
     shop.supervisords["gamma"].rpc().supvisors.scale("shop:web_10", 1)  # it has no numprocs
     tab.row("shop:web_10").click()
+    tab.button("More actions").click()
     for count in (0, 1):
         tab.button("Scale").click()
         tab.dialog.get_by_label("Number of processes").select_option(str(count))
@@ -286,7 +330,8 @@ def test_ui_stops_and_starts_all_applications(tab: Tab, shop: Shop) -> None:
 
 
 def test_ui_applies_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop: Shop) -> None:
-    (shop.cluster.directory / "rules.xml").write_text(RULES.replace(">3<", ">7<"))
+    reserving = RULES.replace("<required>", "<expected_loading>40</expected_loading><required>")
+    (shop.cluster.directory / "rules.xml").write_text(reserving.replace(">3<", ">7<"))
     tab.header.get_by_role("link", name="Cluster").click()
     tab.button("Apply rules").click()
     expect(tab.page.locator("dialog")).to_contain_text("start_sequence 3 -> 7")
@@ -294,6 +339,13 @@ def test_ui_applies_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop
     finish(tab, "Apply rules")
     tab.go("processes?show=process:shop:web_9&tab=rules")
     expect(tab.detail).to_contain_text("start_sequence7")
+    (host,) = shop.places("shop:db")
+    tab.go("overview")
+    expect(tab.main.get_by_role("group", name=host)).to_contain_text("40 % reserved")
+    tab.go("hosts")
+    expect(tab.grid("Hosts")).to_contain_text("Reserved capacity")
+    tab.row(host).click()
+    expect(tab.detail).to_contain_text("reserved capacity 40 %")
 
     def command_result(label: str) -> None:
         tab.header.get_by_role("link", name="Cluster").click()

@@ -209,7 +209,8 @@ def test_availability_bars_show_how_each_application_fared(
 ) -> None:
     """The shop lost its database for seconds, and the office has a broken printer."""
     tab = Tab(context, demo.link, "applications")
-    for name, status in (("supvisors_http", "healthy"), ("office", "(down|degraded)")):
+    for name, status in (("office", "(down|degraded)"), ("supvisors_http", "healthy")):
+        tab.go(f"applications?find={name}")
         bar = tab.row(name).get_by_role("img", name=re.compile(f"^Last 24 hours: {status} "))
         expect(bar.locator("> *")).to_have_count(48)
         expect(bar.locator("> * > *").last).to_be_visible()
@@ -265,12 +266,12 @@ def test_a_view_from_another_build_is_not_run(context: BrowserContext, demo: Run
     expect(tab.main).to_contain_text("shop")
 
 
-def test_links_to_former_views_lead_to_one_of_the_five_tabs(
+def test_links_to_former_views_lead_to_one_of_the_tabs(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
     tab = Tab(context, demo.link)
     tabs = tab.header.get_by_role("navigation").get_by_role("link")
-    expect(tabs).to_have_text(["Overview", "Hosts", "Applications", "Processes", "Timeline"])
+    expect(tabs).to_have_text("Overview Hosts Applications Processes Timeline Logs".split())
     icon = tab.page.locator("link[rel=icon]").evaluate("(link) => link.href")
     assert context.request.get(icon).headers["content-type"].startswith("image/svg+xml")
     for link, title in (("plans", "Timeline"), ("conflicts", "Overview"), ("what-if", "Hosts")):

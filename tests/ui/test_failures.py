@@ -152,6 +152,7 @@ def test_ui_handles_a_removed_group_and_the_loss_of_the_master(
     context: BrowserContext, shop: Shop
 ) -> None:
     tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
+    tab.button("More actions").click()
     tab.button("Disable").click()
     for host in shop.supervisords.values():
         host.rpc().supervisor.stopProcessGroup("tool")

@@ -314,7 +314,7 @@ def test_health_is_shown_from_the_snapshot_and_from_later_messages(context: Brow
         expect(tab.row("app0:p0")).not_to_contain_text(re.compile("waiting|no answer"))
 
 
-def test_map_shows_a_program_of_supvisors_only_if_it_has_failed(
+def test_map_and_table_show_a_program_of_supvisors_only_if_it_has_failed(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     own = replace(status_of(0, FATAL), application_name="supvisors_http", process_name="http")
@@ -322,6 +322,9 @@ def test_map_shows_a_program_of_supvisors_only_if_it_has_failed(
     tab = Tab(context, agent.caller, "overview?by=application")
     shown = tab.main.get_by_role("group", name="Map").get_by_role("link", name="supvisors_http")
     expect(shown.first).to_be_visible()
+    table = Tab(context, agent.caller, "processes?sort=-name")
+    expect(table.row("supvisors_http:http")).to_be_visible()
     agent.publish(Publish(replace(own, state=RUNNING, addresses=("alpha",))))
     expect(shown).to_have_count(0)
+    expect(table.row("supvisors_http:http")).to_have_count(0)
     agent.publish(Publish(own, gone=True))

@@ -27,6 +27,7 @@ LINKS = {
     "processes": "processes",
     "timeline": "timeline",
     "settings": "settings",
+    "logs-empty": "logs",
     "logs": "logs?of=shop:*,office:printer",
     "application": "application?name=station",
     "application-processes": "application?name=shop&section=processes",
@@ -79,6 +80,10 @@ def test_every_view_is_saved_and_passes_accessibility_checks(
         for name, link in LINKS.items():
             tab.go(link)
             inspect(name)
+        tab.go(LINKS["process-detail"])
+        for noun in ("actions", "tabs"):
+            tab.button(f"More {noun}").click()
+        inspect("process-more")
         tab.go("application?name=shop")
         tab.button("Restart").click()
         inspect("dialog")

@@ -30,6 +30,7 @@ def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> No
     tab = Tab(context, shop.admin, "processes")
     expect(tab.row("shop:db")).to_contain_text("1/1")
     expect(tab.row("shop:db")).to_contain_text("B")
+    tab.main.get_by_label("Search").fill(":")  # every process, including the agent
     tab.button("Memory").click()
     tab.page.mouse.move(0, 0)
     expect(tab.grid("Processes").get_by_role("row").nth(1)).to_contain_text("supvisors:supvisors")
@@ -57,13 +58,14 @@ def test_rows_are_sorted_and_acted_on(context: BrowserContext, shop: Shop) -> No
     assert tab.inspect("tables-2") == []
 
 
-def test_start_here_applies_to_the_serving_host_and_the_log_level_to_any_host(
+def test_a_process_starts_on_the_serving_host_and_the_log_level_applies_to_any_host(
     context: BrowserContext, shop: Shop
 ) -> None:
     tab = Tab(context, shop.admin, "processes?show=process:tool:idle")
-    tab.button("Start here").click()
-    tab.button("Start here tool:idle").click()
-    finish(tab, "Start here tool:idle")
+    tab.button("More actions").click()
+    tab.button("Start on gamma").click()
+    tab.button("Start tool:idle on gamma").click()
+    finish(tab, "Start tool:idle on gamma")
     assert shop.places("tool:idle") == ["gamma"]
     tab.go("hosts?show=host:beta")
     tab.button("Set log level").click()

@@ -8,6 +8,7 @@ import {
   Info,
   LayoutDashboard,
   Network,
+  ScrollText,
   Server,
   Settings,
   Star,
@@ -54,6 +55,7 @@ const TAB_ICONS = {
   applications: Boxes,
   processes: Cpu,
   timeline: History,
+  logs: ScrollText,
 };
 
 // The summary changes often, and most changes do not concern the header.

@@ -4,6 +4,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { caller } from "../api/socket";
 import type { Params } from "../api/types";
 import { Dialog } from "../components/Dialog";
+import { More } from "../components/More";
 import { Steps } from "../components/plans";
 import { Answered, Choice, Sentence } from "../components/text";
 import { clusterSummary, freshness, isJoined } from "../state/cluster";
@@ -49,6 +50,7 @@ interface ActionBarProps {
 export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   const [asked, setAsked] = useState("");
   const [tried, setTried] = useState("");
+  const [showsAll, setShowsAll] = useState(false);
   const whyOff = (action: Action) =>
     disabledReason(action, off || (isLoading && "the rules are still loading"));
   const find = (label: string) => actions.find((action) => action.label === label);
@@ -74,14 +76,28 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
   );
 
   const confirming = find(asked);
-  const offs = actions.filter(whyOff);
+  const common = actions.filter((action) => !action.isRare);
+  const rare = actions.filter((action) => action.isRare);
+  const shown = showsAll ? actions : common;
+  const offs = shown.filter(whyOff);
   const blocked =
     offs.find((action) => action.label === tried) ??
-    offs.find((action) => whyOff(action) !== action.off || offs.length === actions.length);
+    offs.find((action) => whyOff(action) !== action.off || offs.length === shown.length);
   const reason = blocked && whyOff(blocked);
-  const labels = actions
-    .filter((action) => whyOff(action) === reason)
-    .map((action) => action.label);
+  const labels = shown.filter((action) => whyOff(action) === reason).map((action) => action.label);
+  const button = (action: Action) => (
+    <button
+      type="button"
+      key={action.label}
+      class={isDestructive(action.command) ? "destructive" : ""}
+      aria-disabled={!!whyOff(action)}
+      title={whyOff(action)}
+      onClick={(event) => isDeliberate(event) && press(action)}
+    >
+      <CommandIcon command={action.command} />
+      {action.label}
+    </button>
+  );
   const Confirmation = confirming ? confirmationOf(confirming) : InPlace;
   return (
     <div
@@ -89,24 +105,14 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
       onKeyDownCapture={(event) => event.repeat && event.key === "Enter" && event.preventDefault()}
     >
       <div class="controls">
-        {actions.map((action) => (
-          <button
-            type="button"
-            key={action.label}
-            class={isDestructive(action.command) ? "destructive" : ""}
-            aria-disabled={!!whyOff(action)}
-            title={whyOff(action)}
-            onClick={(event) => isDeliberate(event) && press(action)}
-          >
-            <CommandIcon command={action.command} />
-            {action.label}
-          </button>
-        ))}
+        {common.map(button)}
+        {rare.length > 0 && <More noun="actions" isOpen={showsAll} setOpen={setShowsAll} />}
+        {showsAll && rare.map(button)}
       </div>
       <p class="reason">
         {reason && (
           <Sentence
-            text={`${labels.length < actions.length ? `${labels.join(", ")} unavailable` : "Unavailable"}: ${reason}`}
+            text={`${labels.length < shown.length ? `${labels.join(", ")} unavailable` : "Unavailable"}: ${reason}`}
           />
         )}
       </p>

@@ -4,7 +4,7 @@ import type { DryRun, Outcome, ParamsOf, Returning, Why } from "../api/types";
 import { applications, clusterSummary, hosts, processes, revision, seenBy } from "../state/cluster";
 import { copiesOf, isReachable, managed, members } from "../state/copies";
 import { formatList } from "../state/format";
-import { intents } from "../state/summary";
+import { intents, isOwn } from "../state/summary";
 
 type Call = {
   [C in Returning<Outcome>]: {
@@ -34,6 +34,8 @@ type Untitled = Call & {
   phrase?: string;
   /** In a bulk action, each command must finish before the next one is sent. */
   isSerial?: boolean;
+  /** The button is behind "More". */
+  isRare?: boolean;
   /** Why the action is currently disabled. */
   off?: string | false;
 };
@@ -52,8 +54,7 @@ const about = (target: string, actions: Untitled[]): Action[] =>
 
 /** Returns why Supvisors' own programs have no actions: they would affect all hosts at once. */
 export const builtInReason = (name: string) =>
-  /^supvisors(_http|_demo)?(:|$)/.test(name) &&
-  "this program is part of Supvisors; use supervisorctl on its host";
+  isOwn(name) && "this program is part of Supvisors; use supervisorctl on its host";
 
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";
 
@@ -128,6 +129,7 @@ function moveAction(namespec: string): Untitled {
 
 const scaleAction = ({ program, count, numprocs }: NonNullable<Why["scale"]>): Untitled => ({
   label: "Scale",
+  isRare: true,
   title: `Scale ${program}`,
   command: "scale",
   params: { name: program, count },
@@ -172,10 +174,12 @@ export function processActions(
       off: !canStop(namespec) && NOT_RUNNING,
       consequence: `${stops} ${STAYS_STOPPED}${failure}`,
     },
-    moveAction(namespec),
+    { ...moveAction(namespec), isRare: true },
     ...(scale ? [scaleAction(scale)] : []),
     {
-      label: "Start here",
+      label: `Start on ${seenBy.value}`,
+      title: `Start ${namespec} on ${seenBy.value}`,
+      isRare: true,
       command: "start_args",
       params,
       off:
@@ -188,12 +192,14 @@ export function processActions(
     },
     {
       label: "Enable",
+      isRare: true,
       command: "enable",
       params,
       off: !disabled && "the process is already enabled",
     },
     {
       label: "Disable",
+      isRare: true,
       command: "disable",
       params,
       off: disabled,

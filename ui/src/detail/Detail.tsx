@@ -4,8 +4,9 @@ import { ActionBar } from "../actions/ActionBar";
 import { clusterActions } from "../actions/catalogue";
 import { HealthBadge } from "../components/HealthBadge";
 import { Pairs, State } from "../components/text";
-import { applications, clusterState, clusterSummary, hosts, processes } from "../state/cluster";
+import { clusterState, clusterSummary, hosts } from "../state/cluster";
 import { formatList, formatNumber } from "../state/format";
+import { listedApplications, listedProcesses } from "../state/summary";
 import { HostDetail } from "./HostDetail";
 import { Panel, Sheet } from "./Panel";
 import { ProcessDetail } from "./ProcessDetail";
@@ -19,8 +20,8 @@ function ClusterDetail() {
     Hosts: hosts.names.value.length,
     "Fenced hosts": formatList(fenced, 20),
     "Absent hosts": formatList(absent, 20),
-    Applications: formatNumber(applications.names.value.length),
-    Processes: formatNumber(processes.names.value.length),
+    Applications: formatNumber(listedApplications.value.length),
+    Processes: formatNumber(listedProcesses.value.length),
   };
   return (
     <Panel

@@ -6,6 +6,7 @@ import { WhatIf } from "../components/WhatIf";
 import { hosts } from "../state/cluster";
 import { size } from "../state/format";
 import { linkWith } from "../state/route";
+import { hasReservations } from "../state/summary";
 import { HostMarks, useHostPlots } from "../views/Hosts";
 import { ProcessGrid, useProcessNames } from "../views/Processes";
 import { OwnTimeline } from "../views/Timeline";
@@ -67,8 +68,8 @@ export function HostDetail({ name }: { name: string }) {
       }
       about={
         <>
-          <a href={linkWith({ tab: "what if", case: "loss" })}>What if this host fails?</a> ·
-          loading {host?.loading ?? 0} %
+          <a href={linkWith({ tab: "what if", case: "loss" })}>What if this host fails?</a>
+          {hasReservations.value && ` · reserved capacity ${host?.loading ?? 0} %`}
         </>
       }
       actions={

@@ -1,7 +1,9 @@
 // The layout of every detail panel: name, state, actions and tabs.
 import { X } from "lucide-preact";
 import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
 import type { Rule } from "../api/types";
+import { More } from "../components/More";
 import { Pairs } from "../components/text";
 import { linkToDetail, linkWith, query } from "../state/route";
 
@@ -13,11 +15,19 @@ interface PanelProps {
   actions: ComponentChildren;
   /** By title; the first one is open by default. */
   tabs: Record<string, ComponentChildren>;
+  /** The titles of the tabs that are behind "More" unless they are open. */
+  rareTabs?: string[];
 }
 
-export function Panel({ kind, name, state, about, actions, tabs }: PanelProps) {
+export function Panel({ kind, name, state, about, actions, tabs, rareTabs = [] }: PanelProps) {
   const titles = Object.keys(tabs);
   const open = titles.find((title) => title.toLowerCase() === query.value.tab) ?? titles[0] ?? "";
+  const [showsAll, setShowsAll] = useState(false);
+  const link = (title: string) => (
+    <a key={title} href={linkWith({ tab: title.toLowerCase() })} aria-current={title === open}>
+      {title}
+    </a>
+  );
   return (
     <>
       <div class="head">
@@ -34,15 +44,9 @@ export function Panel({ kind, name, state, about, actions, tabs }: PanelProps) {
         {actions}
       </div>
       <nav aria-label="Tabs">
-        {titles.map((title) => (
-          <a
-            key={title}
-            href={linkWith({ tab: title.toLowerCase() })}
-            aria-current={title === open}
-          >
-            {title}
-          </a>
-        ))}
+        {titles.filter((title) => !rareTabs.includes(title)).map(link)}
+        {rareTabs.length > 0 && <More noun="tabs" isOpen={showsAll} setOpen={setShowsAll} />}
+        {rareTabs.filter((title) => showsAll || title === open).map(link)}
       </nav>
       <div class="tab" key={open}>
         {tabs[open]}

@@ -185,6 +185,7 @@ export function ProcessDetail({ name }: { name: string }) {
           actions={processActions(name, !!why.value?.rule.required, why.value?.scale)}
         />
       }
+      rareTabs={["Details", "Rules", "Statistics", "Timeline"]}
       tabs={{
         Why: (
           <>

@@ -1,10 +1,9 @@
 // Sorts the processes into the groups of the overview's map, and decides how each chip looks.
 import { computed } from "@preact/signals";
-import { builtInReason } from "../actions/catalogue";
 import type { ProcessBody } from "../api/types";
 import { clusterSummary, health, processes, revision } from "./cluster";
 import { byName, formatList, type Tone, toneOf, worstHealth } from "./format";
-import { hostsDown } from "./summary";
+import { hostsDown, isOwn } from "./summary";
 
 export interface Look {
   tone: Tone;
@@ -95,9 +94,7 @@ function add(groups: Map<string, Members>, group: string, name: string, tone: To
 }
 
 /** Each process with whether it is part of Supvisors, in which case only a failure is shown. */
-const listed = computed(() =>
-  processes.names.value.map((name) => [name, !!builtInReason(name)] as const),
-);
+const listed = computed(() => processes.names.value.map((name) => [name, isOwn(name)] as const));
 
 /** The processes on each host, those that should run but run nowhere, and the stopped ones. */
 export const byHost = computed(() => {
@@ -105,22 +102,22 @@ export const byHost = computed(() => {
   const groups = new Map<string, Members>();
   const down = noMembers();
   const stopped = noMembers();
-  for (const [name, isOwn] of listed.value) {
+  for (const [name, isBuiltIn] of listed.value) {
     const body = processes.peek(name)?.body;
     if (!body) continue;
     for (const host of body.addresses) {
       const { tone } = lookOfBody(name, body, host);
-      if (!isOwn || tone === "bad") add(groups, host, name, tone);
+      if (!isBuiltIn || tone === "bad") add(groups, host, name, tone);
     }
     if (body.addresses.length) continue;
     const { tone } = lookOfBody(name, body);
     if (tone === "bad") down.bad.push(name);
-    else if (!isOwn) stopped[tone].push(name);
+    else if (!isBuiltIn) stopped[tone].push(name);
   }
   for (const [host, lost] of losses.value) {
     for (const namespec of lost.keys()) {
       const { tone, isGone } = lookOf(namespec, host);
-      if (isGone && !builtInReason(namespec)) add(groups, host, namespec, tone);
+      if (isGone && !isOwn(namespec)) add(groups, host, namespec, tone);
     }
   }
   return { groups, down, stopped };
@@ -130,10 +127,10 @@ export const byHost = computed(() => {
 export const byApplication = computed(() => {
   void revision.value;
   const groups = new Map<string, Members>();
-  for (const [name, isOwn] of listed.value) {
+  for (const [name, isBuiltIn] of listed.value) {
     const body = processes.peek(name)?.body;
     const tone = body && lookOfBody(name, body).tone;
-    if (tone && (!isOwn || tone === "bad")) add(groups, body.application_name, name, tone);
+    if (tone && (!isBuiltIn || tone === "bad")) add(groups, body.application_name, name, tone);
   }
   return groups;
 });

@@ -12,14 +12,14 @@ export const VIEWS = {
   applications: ["Applications", "a"],
   processes: ["Processes", "p"],
   timeline: ["Timeline", "t"],
+  logs: ["Logs", "l"],
   settings: ["Settings", "s"],
-  logs: ["Logs", ""],
   application: ["Application", ""],
   api: ["HTTP API", ""],
 } as const;
 
 /** The views in the tab bar. */
-export const TABS = ["overview", "hosts", "applications", "processes", "timeline"] as const;
+export const TABS = ["overview", "hosts", "applications", "processes", "timeline", "logs"] as const;
 
 /** Where the content of former views is now, so that bookmarks keep working. */
 const MOVED = new Map<string, View>([

@@ -49,6 +49,13 @@ export function stateOf(body: ProcessBody) {
 
 export const hasFailed = ({ body }: ProcessStatus) => stateOf(body).tone === "bad";
 
+const OWN = ["supvisors", "supvisors_http", "supvisors_demo"];
+const applicationOf = (name: string) => name.split(":", 1)[0] ?? "";
+
+/** Returns whether an application or a process is part of Supvisors. */
+export const isOwn = (name: string) =>
+  name.startsWith("supvisors") && OWN.includes(applicationOf(name));
+
 /** Process counts by host and by application, and the failed processes, computed in one pass. */
 export const processCounts = computed(() => {
   void revision.value;
@@ -69,7 +76,7 @@ export const processCounts = computed(() => {
       byApplication.set(application_name, counts);
       if (down.size && addresses.length && addresses.every((host) => down.has(host)))
         counts.unreachable++;
-      for (const host of addresses) byHost.set(host, (byHost.get(host) ?? 0) + 1);
+      if (!isOwn(name)) for (const host of addresses) byHost.set(host, (byHost.get(host) ?? 0) + 1);
       if (hasFailed(process)) {
         failed.push(name);
         counts.failed++;
@@ -116,13 +123,36 @@ export const namesWithProblems = computed(() => {
   return new Set([...names, ...names.map((name) => name.split(":")[0])]);
 });
 
+/** Supvisors' own applications that have a problem. As a text, it changes only if they do. */
+const failingOwn = computed(() => OWN.filter((name) => namesWithProblems.value.has(name)).join());
+
+function withoutOwn(table: { names: { value: readonly string[] } }) {
+  return computed(() => {
+    const failing = failingOwn.value.split(",");
+    return table.names.value.filter(
+      (name) => !isOwn(name) || failing.includes(applicationOf(name)),
+    );
+  });
+}
+
+/** The names that lists show without a search. Supvisors' own appear only if they have a problem. */
+export const listedProcesses = withoutOwn(processes);
+export const listedApplications = withoutOwn(applications);
+
+/** Whether the rules reserve capacity on any host, with `expected_loading`. */
+export const hasReservations = computed(() => {
+  void revision.value;
+  return hosts.names.value.some((name) => hosts.peek(name)?.loading);
+});
+
 /** Returns the hosts or applications that match a filter, and subscribes the caller to changes. */
 export function filteredNames<Row extends { statename: string }>(
   table: Table<Row>,
   { find, state, wrong }: Filter,
+  names: readonly string[] = table.names.value,
 ): string[] {
   const [finds, problemNames] = [searchMatcher(find), namesWithProblems.value];
-  return table.names.value.filter(
+  return names.filter(
     (name) =>
       finds(name) &&
       (!state || table.peek(name)?.statename === state) &&

@@ -12,7 +12,13 @@ import { Name, State } from "../components/text";
 import { applications, clusterSummary } from "../state/cluster";
 import { copiesIn, members } from "../state/copies";
 import { query } from "../state/route";
-import { applicationHealth, failureText, filteredNames, processCounts } from "../state/summary";
+import {
+  applicationHealth,
+  failureText,
+  filteredNames,
+  listedApplications,
+  processCounts,
+} from "../state/summary";
 import { hostsOf, processMeter } from "../state/usage";
 
 const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
@@ -92,20 +98,23 @@ export function ApplicationGrid({ names }: { names: string[] }) {
       label="Applications"
       keys={names}
       scope={filterScope()}
-      empty="No applications match the filter."
+      empty={
+        filterScope().trim() ? "No applications match the filter." : "There are no applications."
+      }
       isMain
     />
   );
 }
 
 export function Applications() {
-  const names = filteredNames(applications, query.value);
+  const all = query.value.find ? applications.names.value : listedApplications.value;
+  const names = filteredNames(applications, query.value, all);
   return (
     <section class="box">
       <FilterBar
         states={STATES}
         shown={names.length}
-        all={applications.names.value.length}
+        all={all.length}
         rows={() =>
           names.map((name) => [
             name,

@@ -14,7 +14,7 @@ import { isReachable } from "../state/copies";
 import { size } from "../state/format";
 import { useQuery } from "../state/query";
 import { query } from "../state/route";
-import { filteredNames, intents, processCounts } from "../state/summary";
+import { filteredNames, hasReservations, intents, processCounts } from "../state/summary";
 import { hostMeter } from "../state/usage";
 
 const STATES = ["RUNNING", "SILENT", "CHECKING", "ISOLATING", "ISOLATED", "UNKNOWN"];
@@ -148,7 +148,7 @@ const TABLE: TableSpec = {
     { id: "notes", title: "Notes", cell: (name) => <HostMarks name={name} /> },
     {
       id: "loading",
-      title: "Loading",
+      title: "Reserved capacity",
       isNumber: true,
       cell: (name) => `${hosts.get(name)?.loading ?? 0} %`,
       rank: (name) => hosts.peek(name)?.loading,
@@ -182,6 +182,12 @@ const TABLE: TableSpec = {
   hostsOf: (name) => [name],
 };
 
+const UNRESERVED_TABLE: TableSpec = {
+  ...TABLE,
+  kind: "host-table unreserved",
+  columns: TABLE.columns.filter(({ id }) => id !== "loading"),
+};
+
 export function Hosts() {
   const keys = filteredNames(hosts, query.value);
   return (
@@ -193,7 +199,7 @@ export function Hosts() {
         rows={() => keys.map((name) => [name, hosts.peek(name)?.statename])}
       />
       <DataTable
-        spec={TABLE}
+        spec={hasReservations.value ? TABLE : UNRESERVED_TABLE}
         label="Hosts"
         keys={keys}
         scope={filterScope()}

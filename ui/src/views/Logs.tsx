@@ -8,6 +8,7 @@ import { applications, processes } from "../state/cluster";
 import { searchMatcher } from "../state/entries";
 import { formatList, formatNumber } from "../state/format";
 import { go, linkWith, query } from "../state/route";
+import { listedProcesses } from "../state/summary";
 
 const CHOICES_MAX = 50;
 
@@ -22,7 +23,7 @@ interface PickerProps {
 
 function Picker({ isChosen, toggle, close }: PickerProps) {
   const [find, setFind] = useState("");
-  const names = processes.names.value;
+  const names = find ? processes.names.value : listedProcesses.value;
   const found = useMemo(
     () =>
       [...new Set(names.flatMap((name) => [wildcardOf(name), name]))].filter(searchMatcher(find)),
@@ -109,9 +110,16 @@ export function Logs() {
         <Viewer namespecs={namespecs} />
       ) : (
         <div class="frame">
-          <p class="empty">
-            {of && `No process matches ${of}. `}Choose the processes whose output you want to see.
-          </p>
+          <div class="empty prose">
+            <p>
+              {of && `No process matches ${of}. `}Choose the processes whose output you want to see.
+            </p>
+            <p>
+              <button type="button" class="primary" onClick={() => setPicking(true)}>
+                Choose processes
+              </button>
+            </p>
+          </div>
         </div>
       )}
       {isPicking && <Picker isChosen={isChosen} toggle={toggle} close={() => setPicking(false)} />}

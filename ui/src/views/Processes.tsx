@@ -11,7 +11,7 @@ import { copiesOf, isReachable as isReachableNow } from "../state/copies";
 import { type Filter, searchMatcher } from "../state/entries";
 import { exitText, formatList, PROCESS_STATES, type Tone } from "../state/format";
 import { query } from "../state/route";
-import { intents, namesWithProblems, reasonOf, stateOf } from "../state/summary";
+import { intents, listedProcesses, namesWithProblems, reasonOf, stateOf } from "../state/summary";
 import { hostsOf, processMeter } from "../state/usage";
 
 export const STATES = Object.values(PROCESS_STATES);
@@ -142,9 +142,13 @@ function processTable(host: string | undefined): TableSpec {
   };
 }
 
+/** Returns the names to filter. A search or a chosen application also finds Supvisors' own. */
+const candidatesOf = ({ find, application }: Filter) =>
+  find || application ? processes.names.value : listedProcesses.value;
+
 /** Returns the names of the processes that pass a filter. */
 export function useProcessNames({ find, state, host, application, wrong }: Filter): string[] {
-  const all = processes.names.value;
+  const all = candidatesOf({ find, application });
   const named = useMemo(
     () =>
       all
@@ -191,7 +195,7 @@ export function Processes() {
         states={STATES}
         hasPlaces
         shown={keys.length}
-        all={processes.names.value.length}
+        all={candidatesOf(query.value).length}
         rows={() => keys.map(row)}
       />
       <ProcessGrid
@@ -200,7 +204,7 @@ export function Processes() {
         host={query.value.host}
         isMain
         scope={filterScope()}
-        empty="No processes match the filter."
+        empty={filterScope().trim() ? "No processes match the filter." : "There are no processes."}
       />
     </section>
   );

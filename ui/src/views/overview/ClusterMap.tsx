@@ -165,12 +165,9 @@ function HostHead({ group }: { group: Group }) {
         <HostMarks name={group.name} />
         {isUp && pluralize(countOf(group.members), "process", "processes")}
       </p>
-      {isUp && (
-        <p class="map-loading" title="The sum of the expected_loading of its processes">
-          loading {loading} %
-          <span>
-            <span style={{ width: `${Math.min(100, loading)}%` }} />
-          </span>
+      {isUp && loading > 0 && (
+        <p title="Reserved capacity: the sum of the expected_loading of its processes">
+          {loading} % reserved
         </p>
       )}
     </div>
