@@ -329,7 +329,7 @@ def test_ui_stops_and_starts_all_applications(tab: Tab, shop: Shop) -> None:
         assert [len(shop.places(name)) for name in SERVICES] == [count] * len(SERVICES)
 
 
-def test_ui_applies_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop: Shop) -> None:
+def test_ui_applies_rules_and_shows_the_capacity_that_they_reserve(tab: Tab, shop: Shop) -> None:
     reserving = RULES.replace("<required>", "<expected_loading>40</expected_loading><required>")
     (shop.cluster.directory / "rules.xml").write_text(reserving.replace(">3<", ">7<"))
     tab.header.get_by_role("link", name="Cluster").click()
@@ -347,6 +347,8 @@ def test_ui_applies_rules_and_restarts_and_shuts_down_the_cluster(tab: Tab, shop
     tab.row(host).click()
     expect(tab.detail).to_contain_text("reserved capacity 40 %")
 
+
+def test_ui_restarts_and_shuts_down_the_cluster(tab: Tab, shop: Shop) -> None:
     def command_result(label: str) -> None:
         tab.header.get_by_role("link", name="Cluster").click()
         tab.button(label).click()

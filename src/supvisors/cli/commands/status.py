@@ -219,8 +219,7 @@ def show_status(
         for each in found["intents"]
         if not each["address"]
     }
-    rules = found["rules"]
-    copies = _stopped_copies(found)
+    rules, copies = found["rules"], _stopped_copies(found)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
