@@ -88,6 +88,7 @@ def test_rows_stay_under_the_pointer_and_actions_keep_their_target(
     expect(tab.row("app0:p20")).to_contain_text("RUNNING")
     tab.page.mouse.down()
     tab.page.mouse.up()
+    tab.button("More actions").click()
     tab.button("Disable").click()
     place = tab.button("Disable app0:p30").bounding_box()
     change(agent, [10, 11, 30, 40], RUNNING)
