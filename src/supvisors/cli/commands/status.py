@@ -208,9 +208,8 @@ def show_status(
     """
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
-    level = _level_text(found["cluster_health"])
-    state = state_text(found["supvisors"])
-    console.print(Text.assemble("Supvisors  ", level, "  ", state, "  ", leader))
+    summary = _level_text(found["cluster_health"]), "  ", state_text(found["supvisors"])
+    console.print(Text.assemble("Supvisors  ", *summary, "  ", leader))
     levels = found["application_health"]
     if "cluster" in found:
         console.print(Text(printable(_describe_cluster(found["cluster"])), QUIET))
@@ -219,7 +218,8 @@ def show_status(
         for each in found["intents"]
         if not each["address"]
     }
-    rules, copies = found["rules"], _stopped_copies(found)
+    rules = found["rules"]
+    copies = _stopped_copies(found)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     health = _health_by_process(found)
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
