@@ -55,7 +55,7 @@ class Assembly:
             guard,
             config_hook.BOOT,
             lambda: self._commands() is not None,
-            self._read_commands,
+            self._read_renewals,
             self._pid_table.usable_directory,
             self._forward_trigger,
         )
@@ -182,9 +182,12 @@ class Assembly:
     def _commands(self) -> CommandConnection | None:
         return self._listener.commands if self._listener is not None else None
 
-    def _read_commands(self) -> None:
-        if (commands := self._commands()) is not None:
-            commands.handle_read_event()
+    def _read_renewals(self) -> None:
+        """Apply the unread renewals early. Other commands could take long and delay a fence."""
+        if (commands := self._commands()) is not None and self._actions is not None:
+            for line in commands.peek():
+                if line.get("do") == "renew":
+                    self._actions.perform(line)
 
     def _send_newest(self) -> None:
         if self._listener is not None:

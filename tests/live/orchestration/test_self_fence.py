@@ -79,10 +79,15 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
 def test_busy_supervisord_keeps_a_program_whose_lease_its_agent_has_kept_renewing(
     scenario: Scenario,
 ) -> None:
-    host = start(scenario, "gamma,beta,alpha", 6, namespaces=False)
-    scenario.hosts.signal_supervisord(host, signal.SIGSTOP)  # like a start of many processes
-    pause(8.0)
-    scenario.hosts.signal_supervisord(host, signal.SIGCONT)
+    scenario.start(Program(DB, "gamma", self_fence_s=6), Program("batch:job", "gamma", 0))
+    scenario.wait_running(DB)
+    hold = scenario.hosts.by_name["gamma"].directory / "batch:job.hold-spawn"
+    hold.touch()
+    scenario.supvisors("alpha").start_process("CONFIG", "batch:job", "", False)
+    scenario.wait(hold.with_suffix(".spawning").exists, "supervisord is blocked")
+    pause(8.0)  # longer than the lease
+    hold.unlink()
+    scenario.wait_running("batch:job")
     scenario.assert_never(lambda: scenario.recorded("stopping", DB), "it is not fenced", 3.0)
     assert scenario.starts(DB) == 1
 

@@ -98,7 +98,7 @@ class RunControl:
 
     Args:
         is_connected: returns whether the agent is connected.
-        read_commands: performs the agent's commands that have arrived.
+        read_renewals: applies the renewals of the lease that the agent has sent.
         notify_directory: returns the directory for notify sockets, or '' if there is none.
         on_trigger: called with the namespec of a process whose watchdog must be evaluated now.
     """
@@ -108,7 +108,7 @@ class RunControl:
         guard: Guard,
         incarnation: str,
         is_connected: Callable[[], bool],
-        read_commands: Callable[[], None],
+        read_renewals: Callable[[], None],
         notify_directory: Callable[[], str],
         on_trigger: Callable[[str], None],
     ) -> None:
@@ -123,7 +123,7 @@ class RunControl:
         self._configs: object = None
         self._rereads = 0
         self._fence_due_s: float | None = None
-        self._read_commands = read_commands
+        self._read_renewals = guard.wrap(read_renewals, None)
         self._notify_directory = notify_directory
         self._on_trigger = on_trigger
         #: The processes that were stopped for being UNHEALTHY, and have not been spawned again.
@@ -197,7 +197,7 @@ class RunControl:
         Also schedule a wake-up of the loop for the next expiry.
         """
         if (due_s := self.tracker.fence_due_s) is not None and due_s <= _lease_clock_s():
-            self._read_commands()  # renewals may have arrived during a long loop iteration
+            self._read_renewals()  # renewals may have arrived during a long loop iteration
         for namespec in self.tracker.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
         due_s = self.tracker.fence_due_s

@@ -251,6 +251,14 @@ class CommandConnection(TapConnection):
     def line_received(self, line: dict[str, Any]) -> None:
         self._received(self, line)
 
+    def peek(self) -> list[dict[str, Any]]:
+        """Return the messages that have arrived, and leave them to be read as usual."""
+        try:
+            data = self._sock.recv(CHUNK_BYTES, socket.MSG_PEEK)
+        except OSError:
+            return []
+        return [_content(line) for line in (bytes(self._in) + data).split(b"\n")[:-1]]
+
     def send_warnings(self, warnings: list[dict[str, str]]) -> None:
         """Send the plugin's current warnings for `status`, if they have changed."""
         if warnings != self._warnings and self.send({"type": "warnings", "warnings": warnings}):
