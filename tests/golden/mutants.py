@@ -669,8 +669,8 @@ MUTANTS = (
     Mutant("apart", "conflict_apart_one_doubled", "in taken)", "in ())"),
     Mutant("apart", "conflict_apart_both_doubled", "len(active) == 1", "active"),
     Mutant("homes", "conflict_colocated_no_complete_host", "in KEEPS_ONE_COPY", "in ()"),
-    Mutant("homes", "conflict_colocated_cannot_follow", "is_disabled or slot.unmet", "name == 0"),
-    Mutant("homes", "conflict_colocated_cannot_follow", "name in slot.candidates and not", "not"),
+    Mutant("homes", "conflict_colocated_disabled_stays", " and not is_held", ""),
+    Mutant("homes", "conflict_colocated_no_room", "in outside] if fits else []", "in outside]"),
     Mutant("reconcile", "apart_nodes", "occupancy.add(slot, attempt.host)", "pass"),
     Mutant("reconcile", "apart_fewest_hosts_first", "_placement_order(each[1].slot)", "0"),
     Mutant(

@@ -33,7 +33,6 @@ from supvisors.core.reconciler.placement import (
     LOADING_MAX,
     best_host,
     eligible,
-    obstacle,
     pending_move,
     place_of,
     strategy_of,
@@ -126,7 +125,7 @@ def left_behind(
     """Return the programs that must follow the others, after a strategy has chosen among copies.
 
     If no place ran all programs, some have their only copy outside the chosen place. They restart
-    there, unless they could not start again.
+    there if all of them can, because one that stays would keep the application split.
 
     Args:
         before, after: the outcomes without and with the stops of the duplicates.
@@ -147,16 +146,27 @@ def left_behind(
     kept = (run for outcome in after for run in outcome.slot.live_runs if run.is_active)
     *_, home = choose(conflict_order(cluster, application, before, run) for run in kept)
     hosts = _hosts_at(cluster, application, home)
-    return [
-        (index, cause)
-        for index, slot in enumerate(replace(outcome.slot, home=hosts) for outcome in after)
-        if after[index].status.state in (State.READY, State.STARTING)
-        and (active := [run for run in slot.live_runs if run.is_active])
-        and all(run.address not in hosts for run in active)
-        and all(cluster.host(run.address).state is HostState.REPORTING for run in active)
-        and not (slot.desired.is_disabled or slot.unmet or slot.rule.wait_exit)
-        and any(name in slot.candidates and not obstacle(cluster, slot, name) for name in hosts)
-    ]
+    outside = {
+        index: outcome.slot
+        for index, outcome in enumerate(after)
+        if outcome.status.state not in BEING_STOPPED
+        and (active := {run.address for run in outcome.slot.live_runs if run.is_active})
+        and active.isdisjoint(hosts)
+    }
+    slots = list(outside.values())
+    if not all(_can_restart(cluster, slot) for slot in slots):
+        return []
+    usable = [name for name in hosts if _is_usable(cluster, name)]
+    starts = {slot.namespec: cause for slot in slots}
+    fits = _lay_out(cluster, application, slots, starts, usable)
+    return [(index, cause) for index in outside] if fits else []
+
+
+def _can_restart(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether a running program can be stopped now, and would be started again."""
+    states = {cluster.host(run.address).state for run in slot.live_runs}
+    is_held = slot.desired.is_disabled or slot.unmet or slot.rule.wait_exit
+    return states == {HostState.REPORTING} and not is_held
 
 
 def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Outcome]) -> str:
