@@ -242,12 +242,15 @@ class DesiredStates:
         discarded = []
         for key in filter(self._records.__contains__, self._keys_for(self._local_address)):
             own = self._records[key]
-            # The master never gets the text of arguments that must stay on this host.
-            record = replace(known.get(key) or DesiredState(*key[1:]), arguments=own.arguments)
-            pairs = zip(own.causes, record.causes, strict=True)
-            missing = [mine for mine, its in pairs if mine.timestamp > its.timestamp]
-            if undelivered := [cause for cause in missing if cause.accepted_by == self._local]:
-                discarded += undelivered
+            stored = known.get(key) or DesiredState(own.name, own.address)
+            causes = [
+                its if mine.accepted_by == self._local and mine.timestamp > its.timestamp else mine
+                for mine, its in zip(own.causes, stored.causes, strict=True)
+            ]
+            # The master never gets the arguments that must stay on this host.
+            record = replace(DesiredState(own.name, own.address, *causes), arguments=own.arguments)
+            if record != own:
+                discarded += (cause for cause in own.causes if cause not in record.causes)
                 self.delete(key)
                 self._merge(record)
         return list(dict.fromkeys(discarded))

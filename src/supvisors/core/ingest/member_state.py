@@ -95,6 +95,10 @@ class MemberState:
             self._must_discard = False
             self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
             self._outbox.emit(SaveTable(_NO_TABLE))
+        if not master.heartbeat.table_batch and any(
+            cause.accepted_by == self._local.name for each in self._desired for cause in each.causes
+        ):
+            return  # until the master has loaded the table, these commands would seem undelivered
         latest = master.incarnation, master.heartbeat.desired_version
         is_current = self._received[0] == master.incarnation and self._received >= latest
         # A later version causes no second request, which would add to a busy master's backlog.
