@@ -29,7 +29,6 @@ from supvisors.cli.show.health import copies_text, health_text, is_health_shown,
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
-from supvisors.domain.model import without_details
 
 if TYPE_CHECKING:
     from supvisors.api.results import (
@@ -281,7 +280,7 @@ def show_status(
 
         print_plans(console, found["plans"])
     notes = found["notes"] + sorted(
-        {without_details(each["why"]) for each in found["intents"] if each["wanted"] == "surplus"}
+        {each["why"] for each in found["intents"] if each["wanted"] == "surplus"}
     )
     # Other problems would only repeat their one warning.
     summaries = [

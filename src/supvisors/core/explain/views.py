@@ -416,6 +416,8 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
 
 
 def _intent(cause: Cause, name: str, wanted: IntentState) -> Intent:
-    by = cause.request.rpartition("#")[0] or cause.address
+    by = cause.accepted_by or cause.address
+    # `status` shows the count as a note, which needs no request ID.
+    why = explain.describe(cause) if wanted == "surplus" else explain.describe_in_detail(cause)
     kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
-    return Intent(kind, name, wanted, cause.timestamp, by, explain.describe_in_detail(cause))
+    return Intent(kind, name, wanted, cause.timestamp, by, why)
