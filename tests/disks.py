@@ -26,6 +26,11 @@ class Disk:
                 if error.errno != errno.ENOSPC:
                     raise
 
+    def reserve(self, name: str) -> None:
+        """Let a file grow to 64 KiB even when the disk is full."""
+        command = ["fallocate", "--keep-size", "--length", "64KiB", str(self.path / name)]
+        subprocess.run(command, check=True)
+
     def make_read_only(self) -> None:
         """Remount it read-only, which fails if a file is open for writing."""
         subprocess.run(["mount", "-o", "remount,ro", str(self.path)], check=True)

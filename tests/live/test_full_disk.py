@@ -67,6 +67,9 @@ def test_commands_on_a_full_disk_warn_and_are_saved_when_there_is_space(
     live_host = host.supervisord
     host.start()
     live_host.wait_state("camera", "RUNNING")
+    # A command fails if the master cannot append it to the table. Without this reserve, that
+    # would depend on the space that is left in the file's last block.
+    disk.reserve("table.bin")
     disk.fill()
 
     stop = run("stop", "camera:camera", "-c", live_host.conf)
