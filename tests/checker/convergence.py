@@ -19,7 +19,7 @@ from tests.checker.failures import (
     updates_s,
 )
 from tests.checker.health import has_requirements_met
-from tests.checker.history import NEVER, Action, Command, Ending, Origin, Result, Run
+from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Result, Run
 from tests.checker.ordering import is_blocking
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.slots import RESTART_ACTIONS, Cluster, Slot
@@ -180,7 +180,9 @@ def is_held_up(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> boo
     starts_s = [write.issued_s for write in slot.stopped.clearing_writes(at_s)]
     for failure in causes.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
         is_back = failure.is_loss and cluster.timeline.is_back(failure.run.host, failure.at_s)
-        is_back = is_back and _can_start(cluster, failure.slot, at_s)
+        outages = cluster.timeline.faults(FaultKind.HOST_DOWN, failure.run.host)
+        is_still_down = any(each.start_s <= failure.at_s <= at_s < each.end_s for each in outages)
+        is_back = is_back and not is_still_down and _can_start(cluster, failure.slot, at_s)
         if (
             failure.at_s <= at_s
             and not is_back
