@@ -39,6 +39,7 @@ from supvisors.core.reconciler.placement import (
     without_unhealthy,
 )
 from supvisors.core.reconciler.status import (
+    hosts_to_avoid,
     is_retried,
     must_leave_host,
     next_attempt,
@@ -353,6 +354,8 @@ def _lay_out(
             names = eligible(cluster, application, slot, cause) if is_due else slot.candidates
             room = LOADING_MAX - slot.rule.expected_loading
             fitting = [n for n in names if n in hosts and planned.host(n).loading <= room]
+            failed = hosts_to_avoid(slot, cause)
+            fitting = [n for n in fitting if n not in failed] or fitting
             move = pending_move(slot)
             if move is not None and move.address in fitting:
                 fitting = [move.address]

@@ -207,7 +207,7 @@ def _replacement_status(
         return Status(State.READY, reason, run.skipped_for, slot.desired.restart)
     if cause is None:
         return Status(State.READY, cause=run.cause)
-    host = place(cluster, application, slot, cause, _failed_hosts(slot, cause))
+    host = place(cluster, application, slot, cause, hosts_to_avoid(slot, cause))
     if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
         local = local_host(cluster, application, slot, cause)
         return Status(State.READY, Reason.NO_HOST_FITS, local, cause)
@@ -517,7 +517,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     ):
         return Attempt(cause, place(cluster, application, slot, cause))
 
-    failed_hosts = _failed_hosts(slot, cause)
+    failed_hosts = hosts_to_avoid(slot, cause)
     is_given_up = bool(failed_hosts and cause.at_a_time) and not run.is_retry
     host = None if is_given_up else place(cluster, application, slot, cause, failed_hosts)
     is_late = not is_given_up and any(
@@ -654,7 +654,7 @@ def _requested_cause(slot: Slot) -> Cause:
     return max(desired.start, desired.restart, desired.move)
 
 
-def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:
+def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
     """Return the hosts to avoid when a program starts for the given command or event."""
     assignment = slot.assignment
     if assignment is None:
