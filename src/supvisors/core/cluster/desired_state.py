@@ -239,7 +239,7 @@ class DesiredStates:
             confirmed: the master's records for this host; see `for_member`.
         """
         known = {record.key: record for record in confirmed}
-        discarded = []
+        discarded: list[Cause] = []
         for key in filter(self._records.__contains__, self._keys_for(self._local_address)):
             own = self._records[key]
             stored = known.get(key) or DesiredState(own.name, own.address)
