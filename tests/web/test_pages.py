@@ -82,7 +82,7 @@ def test_documented_options_pass_the_configuration_check(tmp_path: Path) -> None
 @pytest.mark.needs("curl")
 def test_documented_shell_commands_work(host: Host) -> None:
     assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http-server.md")
-    assert "(script by http): stop_process camera:camera" in run_shell(host, "http-api.md")
+    assert "(script by http) stopped camera:camera" in run_shell(host, "http-api.md")
 
 
 @pytest.mark.needs("curl")
