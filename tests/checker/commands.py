@@ -91,6 +91,8 @@ def _unfinished_slot(
             yield None, f"{slot} is required and had not started"
     if command.action not in (Action.STOP, Action.STOP_APPLICATION, *RESTART_ACTIONS):
         return
+    if command.action is Action.ROLLING_RESTART and slot.stopped.certainly_set(command.issued_s):
+        return  # it leaves out a stopped program, even if that stop has not reached its host
     for run in _known_runs(cluster, slot, command):
         if run.is_alive(at_s):
             yield run, f"{run} was still alive"
