@@ -672,6 +672,7 @@ MUTANTS = (
     Mutant("homes", "conflict_colocated_disabled_stays", " and not is_held", ""),
     Mutant("homes", "conflict_colocated_no_room", "in outside] if fits else []", "in outside]"),
     Mutant("homes", "colocated_layout_avoids_failed_host", " if n not in failed]", "]"),
+    Mutant("status", "retry_without_host", " or due.state is State.UNSCHEDULABLE", ""),
     Mutant("reconcile", "apart_nodes", "occupancy.add(slot, attempt.host)", "pass"),
     Mutant("reconcile", "apart_fewest_hosts_first", "_placement_order(each[1].slot)", "0"),
     Mutant(

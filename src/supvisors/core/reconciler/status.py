@@ -359,8 +359,20 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     status = _awaiting_report(cluster, unreported_start(slot))
     if status is None and run is not None:
         status = _previous_run_status(cluster, slot, attempt)
-    if status is not None:
+    if status is not None and status.reason is not Reason.BACK_OFF:
         return replace(status, cause=attempt.cause)
+    due = _due_status(cluster, application, slot, attempt, failed)
+    # Each agent times a back-off by itself, so its end alone must not make a program FATAL.
+    if status is None or due.state is State.UNSCHEDULABLE:
+        return due
+    return replace(status, cause=attempt.cause)
+
+
+def _due_status(
+    cluster: Cluster, application: Application, slot: Slot, attempt: Attempt, failed: Reason | None
+) -> Status:
+    """Return the status of a program that is down, once nothing delays its next start."""
+    run = slot.run
     # After a shutdown or with `apart`, a program that fits nowhere waits and disturbs no other.
     may_wait = failed is Reason.HOST_SHUT_DOWN or slot.rule.apart
     can_restart = failed and (attempt.host is not None or not may_wait)
