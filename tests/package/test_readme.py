@@ -29,6 +29,7 @@ def run_until(host: Host, command: str, pattern: str) -> str:
     script = f"""
         cd checkout
         set -m
+        : > ../output  # otherwise grep can still read the output of the previous command
         {command} > ../output 2>&1 &
         until grep -q '{pattern}' ../output; do kill -0 $! || break; sleep 0.5; done
         kill -INT -- -$! || true
