@@ -37,7 +37,7 @@ from supvisors.domain.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.domain.runs import Instructions, RunCommand
+from supvisors.domain.runs import Instruction, Instructions, RunCommand
 from tests.core.fixed_rules import FixedRules
 from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap
@@ -176,11 +176,16 @@ class ManagedCluster(Stage):
         return outputs
 
     def _instruct(self, instructions: Instructions) -> None:
-        """Instruct the local plugin. Of the peers' agents, only the hybrid clocks are modelled."""
+        """Instruct the local plugin. Of the peers' agents, only clocks and fencing are modelled."""
         self.taps[LOCAL].runs.instruct(instructions)
+        fenced = tuple(
+            Instruction(each.namespec, self_fence_s=each.self_fence_s)
+            for each in instructions.programs
+            if each.self_fence_s
+        )
         for peer in self.peers.values():
             if peer.heartbeats:
-                peer.tap.runs.instruct(Instructions(instructions.timestamp))
+                peer.tap.runs.instruct(Instructions(instructions.timestamp, programs=fenced))
 
     # --- simulated supervisords ------------------------------------------------------------
 

@@ -419,8 +419,9 @@ class Orchestrator:
         kind, name, _ = key
         if kind == "slot":
             outcome = self.reconciler.get(key)
-            is_known = outcome is not None and outcome.slot.assignment == self._table.get(key)
-            if is_known and self.reconciler.may_act:
+            may_act = self.reconciler.may_act
+            if may_act and outcome is not None and outcome.slot.assignment == self._table.get(key):
+                self.views.show_fenced_runs(outcome.slot)
                 self._sender.release(key)
             else:
                 self.reconciler.mark(key)

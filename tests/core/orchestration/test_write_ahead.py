@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.protocol.inputs import TableMessageReceived
+from supvisors.core.protocol.records import Assignment, slot_key
 from supvisors.domain.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.core.managed import ManagedCluster
@@ -74,3 +75,38 @@ def test_uncommitted_start_is_dropped_when_another_host_becomes_master() -> None
     assert it.core.view().master == "beta"
     acknowledge(it)
     assert [each for each in it.run_for(3) if WEB in each] == []
+
+
+def with_expired_lease() -> ManagedCluster:
+    """Return a stalled master that presumes the run on the late host beta to be fenced.
+
+    It has not renewed beta's lease for a long time, like a master that was paused and replaced.
+    """
+    it = ManagedCluster({WEB: replace(RULE, start_sequence=0, self_fence=16)})
+    it.taps["beta"].runs.renew(it.now)
+    it.ask_master("start_process", WEB)
+    assert f"start {WEB} at beta" in it.run_for(2)
+    it.seconds(40)  # no voter confirms the master's term
+    it.forget()
+    it.peers["beta"].saves = it.peers["gamma"].saves = it.peers["beta"].heartbeats = False
+    it.seconds(3)
+    assignment = it.core.table.get(slot_key(WEB))
+    assert isinstance(assignment, Assignment)
+    assert any(run.is_presumed for run in (assignment.run, *assignment.others))
+    return it
+
+
+def test_run_is_shown_as_fenced_once_that_is_committed() -> None:
+    it = with_expired_lease()
+    assert it.status(WEB).state is S.RUNNING
+    acknowledge(it)
+    assert it.status(WEB).state is S.FATAL
+
+
+def test_former_master_does_not_show_a_running_program_as_fenced() -> None:
+    it = with_expired_lease()
+    it.peers["beta"].heartbeats = True
+    it.elect("gamma", 5)
+    it.seconds(5)
+    assert it.core.view().master == "gamma"
+    assert (it.status(WEB).state, it.where(WEB)) == (S.RUNNING, ("beta",))

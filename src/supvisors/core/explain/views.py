@@ -119,20 +119,21 @@ class Views:
                 else:
                     self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
-                self._show_fenced_runs(slot)
+                self.show_fenced_runs(slot)
                 status = outcome.status
                 is_regular = status.state is State.READY or status.reason is Reason.NOT_REQUESTED
                 if not is_regular or _may_be_misplaced(slot) or slot.rule.apart:
                     self._irregular.add(slot.key)
         self._publish()
 
-    def _show_fenced_runs(self, slot: Slot) -> None:
+    def show_fenced_runs(self, slot: Slot) -> None:
         """Show a `self_fence` program as FATAL once the lease of its silent host has expired.
 
         The host has stopped the run but cannot report that. The run and its replacement would
-        otherwise appear to be in conflict.
+        otherwise appear to be in conflict. Only a committed assignment proves that the lease has
+        expired, because a former master does not know the renewals of its successor.
         """
-        assignment = slot.assignment
+        assignment = self._slots.committed_assignment(slot.key)
         for run in (assignment.run, *assignment.others) if assignment is not None else ():
             if not (run.is_presumed and run.self_fence_s):
                 continue

@@ -111,6 +111,10 @@ class Slots:
         record = self._table.get(key)
         return record if isinstance(record, Assignment) else None
 
+    def committed_assignment(self, key: Key) -> Assignment | None:
+        """Return the same as `assignment`, but None while a change waits to be committed."""
+        return self.assignment(key) if self._table.is_committed(key) else None
+
     def is_managed(self, application: str) -> bool:
         """Return whether the rules name an application."""
         return self._processes.rules.is_managed(application)
