@@ -30,7 +30,7 @@ LINES: list[tuple[Body, str]] = [
     ),
     (
         AddressStatus("alpha", AddressState.RUNNING, 1, 2, 30),
-        "12:00:00  address      alpha                     RUNNING   loading 30 %",
+        "12:00:00  address      alpha                     RUNNING   30 % reserved",
     ),
     (
         ApplicationStatus("web", ApplicationState.STOPPED),

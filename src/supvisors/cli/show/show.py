@@ -79,7 +79,7 @@ def _details(body: Body) -> str:
         case SupvisorsStatus() | AlarmStatus():
             return ""
         case AddressStatus():
-            return f"loading {body.loading} %"
+            return f"{body.loading} % reserved" if body.loading else ""
         case ApplicationStatus():
             failures = (("major", body.major_failure), ("minor", body.minor_failure))
             return ", ".join(f"{name} failure" for name, happened in failures if happened)

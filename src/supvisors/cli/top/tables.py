@@ -53,9 +53,8 @@ _WITH_HEALTH: Final[dict[Column, Column]] = {
 }
 REMOVED: Final = ("— removed", QUIET)
 #: The columns that are first sorted in descending order.
-LARGEST_FIRST: Final = frozenset({"CPU%", "Memory", "Loading", "Processes", "Restarts", "Health"})
+LARGEST_FIRST: Final = frozenset({"CPU%", "Memory", "Reserved", "Processes", "Restarts", "Health"})
 _UNKNOWN: Final = ("—", QUIET)
-_BAR_CELLS: Final = 5
 _WIDE_CELLS: Final = 110
 _SEVERITY: Final = {level.value: rank for rank, level in enumerate(HealthLevel)}
 
@@ -146,15 +145,15 @@ class HostRows(ViewTable[str]):
     """The table of hosts in `supvisors top`."""
 
     title = "Hosts"
-    columns = (NAME, STATE, ("Loading", 13, 15), ("Processes", 0, 12), CPU, MEMORY, ("Notes", 0, 0))
-    sortable = ("CPU%", "Memory", "State", "Loading", "Processes")
+    columns = (NAME, STATE, ("Reserved", 13, 15), ("Processes", 0, 12), CPU, MEMORY, ("Notes", 0, 0))
+    sortable = ("CPU%", "Memory", "State", "Reserved", "Processes")
 
     def rank(self, row: str, title: str) -> Rank:
         host = self.model.cluster.addresses[row]
         match title:
             case "State":
                 return row not in self.model.down_hosts, host.state.name
-            case "Loading":
+            case "Reserved":
                 return host.loading
             case "Processes":
                 return self.model.index.on_host[row]
@@ -177,12 +176,11 @@ class HostRows(ViewTable[str]):
         model = self.model
         if (host := model.cluster.addresses.get(row)) is None:
             return (row, ""), REMOVED
-        bar = "█" * round(host.loading * _BAR_CELLS / 100)
         cpu, memory = self._percentages(row, is_shown=True)
         return (
             (row, ""),
             state_span(host.state),
-            (f"{bar:░<{_BAR_CELLS}} {host.loading:3} %", ""),
+            (f"{host.loading:3} %", ""),
             (f"{model.index.on_host[row]:,}", ""),
             _UNKNOWN if cpu is None else (f"{cpu:4.0f}", ""),
             _UNKNOWN if memory is None else (f"{memory:4.0f} %", ""),
