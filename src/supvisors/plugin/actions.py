@@ -175,7 +175,11 @@ class SupervisorActions:
                 "'stdout 4000'"
             )
         if (log := logs.get(channel)) is None:
-            raise RPCError(Faults.NO_FILE, f"{namespec} has no {channel} log file")
+            raise RPCError(
+                Faults.NO_FILE,
+                f"{namespec} has no {channel} log file. Hint: set {channel}_logfile to a file in "
+                "its section of Supervisor's configuration, and run 'supvisors cluster update'",
+            )
         count = min(int(length), TAIL_BYTES_MAX)
         try:
             if position:
