@@ -11,6 +11,7 @@ import asyncio
 import json
 import subprocess
 import sys
+import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
@@ -27,6 +28,7 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.domain.model import ProcessState
 from supvisors.domain.runs import Instructions
+from supvisors.system.tasks import READ_SLICE_S
 from tests.agent.tapserver import (
     BOOT,
     Agent,
@@ -409,6 +411,27 @@ async def test_a_record_does_not_wait_for_the_calls_that_came_before_it(path: st
         await agent.until(lambda: len(agent.calls) == 50)
         assert calls_before[1] < 10
         assert [call.id for call in agent.calls] == list(range(50))
+
+
+@async_test
+async def test_burst_of_records_does_not_delay_timers_and_precedes_a_disconnect(path: str) -> None:
+    """The agent's heartbeats come from a timer, so a long delay would cause a failover."""
+    async with tap_and_agent(path) as (tap, agent):
+        (stream, commands), _ = await asyncio.gather(tap.both(snapshot(0)), agent.link.open())
+        handled_before_timer: list[int] = []
+
+        def handle_slowly(input_: ProcessListLoaded | TapRecord) -> None:
+            if input_.seq == 1:
+                commands.disconnect()
+                loop = asyncio.get_running_loop()
+                loop.call_later(0, lambda: handled_before_timer.append(len(agent.received)))
+            time.sleep(READ_SLICE_S / 2)
+            agent.received.append(input_)
+
+        agent.link.start("alpha", handle_slowly)
+        stream.send_frames(*map(event, range(1, 51)))
+        assert await agent.wait_for_inputs(51) == [("list", 0, None), *range(1, 51)]
+        assert handled_before_timer[0] < 10
 
 
 # --- supervisord is gone -------------------------------------------------------------------

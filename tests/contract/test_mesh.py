@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
 from collections.abc import Iterator
 from functools import partial
 from typing import Any
@@ -28,6 +29,7 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.messages import Heartbeat, RosterEntry
 from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
 from supvisors.system.log import Log, line
+from supvisors.system.tasks import READ_SLICE_S
 from tests.contract.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot
 
 pytestmark = pytest.mark.slow  # handshakes take their time
@@ -369,9 +371,16 @@ def test_rebinding_the_publisher_disconnects_existing_subscribers(driver: MeshDr
         )
 
 
-def test_flooded_socket_does_not_starve_other_sockets(driver: MeshDriver) -> None:
+@pytest.mark.parametrize(("cost_s", "batch"), [(0.0, BATCH), (READ_SLICE_S / 2, 3)])
+def test_flooded_socket_does_not_starve_other_sockets(
+    driver: MeshDriver, cost_s: float, batch: int
+) -> None:
     taken: list[str] = []
     ends: list[SocketReader] = []
+
+    def take(name: str, _frames: object) -> None:
+        time.sleep(cost_s)
+        taken.append(name)
 
     def fill() -> None:
         for name in ("flood", "calm"):
@@ -379,14 +388,14 @@ def test_flooded_socket_does_not_starve_other_sockets(driver: MeshDriver) -> Non
             front = driver.context.socket(zmq.PAIR)
             back.bind(f"inproc://{name}")
             front.connect(f"inproc://{name}")
-            for _ in range(BATCH * 5 if name == "flood" else 1):
+            for _ in range(batch * 5 if name == "flood" else 1):
                 front.send(b"x")
             front.close()
-            ends.append(SocketReader(back, lambda _, name=name: taken.append(name)))  # type: ignore[misc]
+            ends.append(SocketReader(back, partial(take, name)))
 
     driver.run(fill)
-    driver.until(lambda: len(taken) == BATCH * 5 + 1)
-    assert taken.index("calm") <= 2 * BATCH  # its descriptor, then the first look
+    driver.until(lambda: len(taken) == batch * 5 + 1)
+    assert taken.index("calm") <= 2 * batch  # its descriptor, then the first look
     for end in ends:
         driver.run(end.close)
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Protocol
 
 import msgspec
@@ -34,6 +35,7 @@ from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.runtime.run_directory import locate
 from supvisors.system.log import Log
+from supvisors.system.tasks import READ_SLICE_S
 
 #: How long to wait for the hello frame. Supervisord sends it in its next loop iteration.
 OPEN_TIMEOUT_S = 10.0
@@ -58,7 +60,9 @@ class LineProtocol(asyncio.Protocol):
     """Splits the data of a connection into lines."""
 
     def __init__(
-        self, received: Callable[[bytes], None], lost: Callable[[asyncio.BaseTransport], None]
+        self,
+        received: Callable[[list[bytes]], None],
+        lost: Callable[[asyncio.BaseTransport], None],
     ) -> None:
         self._received = received
         self._lost = lost
@@ -73,8 +77,7 @@ class LineProtocol(asyncio.Protocol):
             self._rest += data
             return
         *lines, self._rest = (self._rest + data).split(b"\n")
-        for line in lines:
-            self._received(line)
+        self._received(lines)
 
     def connection_lost(self, _error: Exception | None) -> None:
         assert self._transport is not None
@@ -115,6 +118,8 @@ class TapLink:
         self._is_exiting = is_exiting
         self._handle: Callable[[ProcessListLoaded | TapRecord], None] | None = None
         self._address = ""
+        #: The unhandled lines and disconnections of both connections, in the order of arrival.
+        self._backlog: deque[Callable[[], None]] = deque()
         self._early: list[SnapshotFrame | Record] = []
         self._calls: deque[CallFrame] = deque()
         self._next_call: asyncio.Handle | None = None
@@ -270,6 +275,23 @@ class TapLink:
 
     # --- from supervisord ------------------------------------------------------------------
 
+    def _enqueue(self, steps: Iterable[Callable[[], None]]) -> None:
+        is_idle = not self._backlog
+        self._backlog.extend(steps)
+        if is_idle:
+            self._handle_backlog()
+
+    def _handle_backlog(self) -> None:
+        """Handle one slice of the backlog. Nothing more is read until the backlog is empty."""
+        loop = asyncio.get_running_loop()
+        end_s = loop.time() + READ_SLICE_S
+        while self._backlog and loop.time() < end_s:
+            self._backlog.popleft()()
+        for transport in self._transports:
+            (transport.pause_reading if self._backlog else transport.resume_reading)()
+        if self._backlog:
+            loop.call_soon(self._handle_backlog)
+
     def _on_stream_line(self, line: bytes) -> None:
         stream_frame = decode_stream(line)
         if not isinstance(stream_frame, HelloFrame):
@@ -347,16 +369,19 @@ class TapLink:
     # --- connections -----------------------------------------------------------------------
 
     async def _connect(self, received: Callable[[bytes], None]) -> asyncio.Transport:
-        loop = asyncio.get_running_loop()
-        transport, _ = await loop.create_unix_connection(
-            lambda: LineProtocol(received, self._lost), locate(self._path)
+        protocol = LineProtocol(
+            lambda lines: self._enqueue(partial(received, line) for line in lines),
+            lambda transport: self._enqueue([partial(self._lost, transport)]),
         )
+        loop = asyncio.get_running_loop()
+        transport, _ = await loop.create_unix_connection(lambda: protocol, locate(self._path))
         self._transports.append(transport)
         return transport
 
     def _disconnect(self) -> None:
         transports = self._transports
         self._transports = []
+        self._backlog.clear()
         self._commands = None
         self._is_open = False
         self.warnings = ()

@@ -1,4 +1,4 @@
-"""Starts background tasks whose exceptions are reported immediately."""
+"""Helps work to share the event loop, and starts background tasks that report their exceptions."""
 
 from __future__ import annotations
 
@@ -6,7 +6,11 @@ import asyncio
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
+
+#: How long a reader may handle a burst of input before it lets other work run. The limit is a time
+#: and not a count, because heartbeats must also be punctual while the agent gets little CPU time.
+READ_SLICE_S: Final = 0.01
 
 _Result = TypeVar("_Result")
 

@@ -1,7 +1,7 @@
 """Non-blocking ZeroMQ sockets with bounded queues, driven by the event loop.
 
-At most `BATCH` messages are read from a socket at a time, so that a flood on one socket does not
-starve the others.
+A socket is read for at most `BATCH` messages or `READ_SLICE_S` at a time, so that a flood on one
+socket starves neither the others nor the timers.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import zmq
 from supvisors.bus.endpoint import url
 from supvisors.system.log import Log
 from supvisors.system.receive_guard import count_delivered
+from supvisors.system.tasks import READ_SLICE_S
 
 #: The most messages that are read from one socket before other work can run.
 BATCH: Final = 100
@@ -193,6 +194,7 @@ class SocketReader:
         self._drain()
 
     def _drain(self) -> None:
+        end_s = self._loop.time() + READ_SLICE_S
         for _ in range(BATCH):
             if self.socket.closed or not _get(self.socket, _EVENTS) & _READABLE:
                 return
@@ -203,6 +205,8 @@ class SocketReader:
             while frames[-1].more:
                 frames[FRAMES_MAX - 1 :] = [self._receive()]
             self._handle(frames)
+            if self._loop.time() >= end_s:
+                break
         self.wake()
 
     def _receive(self) -> zmq.Frame:

@@ -145,7 +145,15 @@ class HostRows(ViewTable[str]):
     """The table of hosts in `supvisors top`."""
 
     title = "Hosts"
-    columns = (NAME, STATE, ("Reserved", 13, 15), ("Processes", 0, 12), CPU, MEMORY, ("Notes", 0, 0))
+    columns = (
+        NAME,
+        STATE,
+        ("Reserved", 13, 15),
+        ("Processes", 0, 12),
+        CPU,
+        MEMORY,
+        ("Notes", 0, 0),
+    )
     sortable = ("CPU%", "Memory", "State", "Reserved", "Processes")
 
     def rank(self, row: str, title: str) -> Rank:
