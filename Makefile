@@ -117,7 +117,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) cpp
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/ui tests/sim/test_topology_moves.py \
 		tests/bench tests/contract/test_flood_limit.py tests/contract/test_nats_tls.py \
-		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py \
+		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py tests/fuzz \
 		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
 
 soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (about 40 minutes)
