@@ -254,6 +254,9 @@ def shrink(admin: Administrator, plain: bytes) -> None:
         CommandError, match=r"shop:worker_19 may still be running on gamma.*drain gamma"
     ):
         roster.remove(["gamma"], conf=admin.conf("alpha"))
+    with pytest.raises(CommandError, match="drain gamma") as rejected:
+        roster.leave(conf=admin.conf("gamma"))
+    assert "cluster remove" not in str(rejected.value)  # that has just failed too
     hosts.by_name["alpha"].rpc().supvisors.drain("gamma", True)
     roster.leave(conf=admin.conf("gamma"))
     assert "gamma keeps the host list" in admin.output()

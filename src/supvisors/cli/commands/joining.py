@@ -427,6 +427,7 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
         agent = AgentClient(reading.client(), print_error)
         if len(agent.get_all_addresses_info()) < 2:
             return False
+        has_master = bool(agent.get_master_address())
     except CommandError:
         return False
     try:
@@ -442,6 +443,8 @@ def _request_removal(reading: ParsedConf, conf: str | None, name: str, *, force:
                 f"run 'supvisors cluster remove {name}' on a director unless you have already "
                 "done so, then repeat this command here with --force",
             ) from error
+        if has_master:  # it would reject the request of any other host too
+            raise
         fix = (
             f"run 'supvisors cluster remove {name}' on a director (a host that can become "
             "master), then repeat this command here with --force"
