@@ -164,6 +164,7 @@ def test_user_program_fails_over_after_following_the_rules_file_instructions(hos
     hosts.wait_running({**example_on("alpha"), "mine:mine": ["alpha"]}, "alpha", "gamma")
 
     gamma = hosts.by_name["gamma"]
+    hosts.run("alpha", "cluster", "remove", "beta")  # or alpha would be left without a quorum
     hosts.run("gamma", "cluster", "leave")
     assert gamma.conf.read_text() == PLAIN + INCLUDE
     assert os.listdir(gamma.directory / "conf.d") == ["mine.conf"]

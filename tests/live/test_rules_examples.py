@@ -105,6 +105,14 @@ def _without_network_checks(text: str) -> str:
     return re.sub(r"(?s)<(liveness|readiness) (?!log=)[^>]*?(/>|>.*?</\1>)", "", text)
 
 
+def _with_required_applications(text: str) -> str:
+    """Add the applications that an example requires, but leaves to another example."""
+    required = set(re.findall(r"<requires>(\w+)</requires>", text))
+    missing = sorted(required - set(re.findall(r'<application name="(\w+)"', text)))
+    added = "".join(_application(name, "RESTART_PROCESS", server="") for name in missing)
+    return text.replace("</root>", f"{added}</root>")
+
+
 class Example:
     """A rules file, and a harmless program for each of its `<program>` elements.
 
@@ -114,7 +122,7 @@ class Example:
     """
 
     def __init__(self, text: str) -> None:
-        self.text = text
+        self.text = text = _with_required_applications(text)
         self.rules: ClusterRules = parse_rules(text.encode(), "rules.xml", HOSTS)[0]
         self.marked: set[str] = set()
         self.groups: dict[str, list[str]] = {}
