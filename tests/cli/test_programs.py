@@ -54,7 +54,9 @@ def test_tail_prints_the_end_of_the_process_output(
     stub = Stub(tail_process=text)
     with serving(stub, tmp_path) as conf:
         tail(["web:db"], conf=conf)
-        assert capsys.readouterr().out == shown
+        printed = capsys.readouterr()
+        assert printed.out == shown
+        assert ("--stderr" in printed.err) == (not text)
         tail(["web:db"], of_stderr=True, address="beta", length=7, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "tail_process", "result": text}
     assert stub.asked == [

@@ -220,8 +220,8 @@ class RulesSource:
                 "rules_file_not_applied",
                 f"the rules file {file} is not in use, and differs from the rules that the cluster "
                 "has stored",
-                f"'supvisors rules apply --dry-run' on {settings.local.name} shows the "
-                "differences. If the file is outdated, delete it",
+                f"run 'supvisors rules apply' on {settings.local.name} to see the differences and "
+                "apply your edits. If the file is merely outdated, delete it",
             )
 
     def host_warnings(self) -> Iterator[Notice]:

@@ -103,7 +103,7 @@ def test_single_node_groups_hosts_by_their_host_string_in_the_roster() -> None:
 def test_a_move_of_one_colocated_program_is_rejected_and_a_move_of_all_succeeds() -> None:
     cluster = running_shop()
     text = failure_of(cluster, cluster.ask_master("move", WEB, address="gamma"))
-    assert "is not the home of its colocated application, which is beta" in text
+    assert "would split its application, which is on beta and moves only as a whole" in text
     request = cluster.ask_master("move", DB, WEB, address="gamma")
     assert cluster.run_for(2) == [
         f"stop {WEB} at beta",
@@ -136,7 +136,7 @@ def test_status_warns_about_an_application_that_a_manual_start_has_split() -> No
     cluster = running_shop()
     cluster.ask_master("stop_process", WEB)
     cluster.run_for(1)
-    assert dict(cluster.why(WEB).places)["gamma"].endswith("which is beta")
+    assert "its application, which is on beta" in dict(cluster.why(WEB).places)["gamma"]
     cluster.report_states(WEB, "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     assert cluster.run_for(2) == []
     (warning,) = cluster.core.view().warnings

@@ -148,6 +148,10 @@ def test_master_does_not_interfere_with_a_liveness_restart() -> None:
         assert (view.plans, view.intents) == ((), ())
     assert cluster.commands() == []
     assert cluster.where("shop:db") == ["alpha"]
+    checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
+    why = cluster.nodes["beta"].core.why("shop:db")
+    assert why is not None
+    assert "Its health checks have restarted it once on alpha" in why.slots[0].text
 
 
 def test_dry_run_assumes_that_a_pending_check_passes() -> None:

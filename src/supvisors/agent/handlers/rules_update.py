@@ -113,7 +113,10 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
     if removed := sorted(group for group in managed if not new.is_managed(group)):
         yield f"these applications lose their rules, including failover: {_names(removed)}"
     if unknown := sorted(set(new.applications) - groups):
-        yield f"no host has a group or program for these applications: {_names(unknown)}"
+        yield (
+            f"no host has a group or program for these applications: {_names(unknown)}. If they "
+            "are new, run 'supvisors cluster update' next"
+        )
 
 
 def _keep_command(

@@ -343,8 +343,9 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
         print(f"To run one copy with failover, follow the steps in {guide}.")
     if example:
         how = "its marked lines from " if setup.example_file == setup.file else ""
-        print(f"To remove the example later, delete {how}{setup.example_file}")
-        print(f"and its <application> in {settings.rules_file}, then reload supervisord.")
+        print(f"To remove the example later, delete its <application> in {settings.rules_file}")
+        print(f"and run 'supvisors rules apply'. Then delete {how}{setup.example_file}")
+        print("on every host, and run 'supvisors cluster update'.")
     if not leaves_loopback(settings.local):
         print(f"Other machines cannot reach {settings.local.host}, the address of this host.")
         print(

@@ -383,7 +383,7 @@ def _host_labels(
     is_drained = intents.get(("address", address)) == "drained"
     marks = [("master", "bold")] if address == master else []
     marks += [("drained", BUSY)] if is_drained else []
-    marks += [("switched off (absent)", QUIET)] if address in absent else []
+    marks += [("switched off", QUIET)] if address in absent else []
     return Text(", ").join(Text(*mark) for mark in marks)
 
 

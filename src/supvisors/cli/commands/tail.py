@@ -116,6 +116,8 @@ def tail(
 
     def show(namespec: str) -> None:
         text = read_log(agent.tail_process, namespec, length=size)
+        if not (text or of_stderr or as_json):
+            print_error(f"the standard output of {namespec} is empty. Hint: add --stderr")
         text = _last_lines(namespec, text, line_count)
         if as_json:
             print_result("tail_process", text, "", as_json)

@@ -52,7 +52,8 @@ def _problem(reading: ParsedConf, process: str, check: Check) -> tuple[str, str]
     if check.kind is CheckKind.EXEC and (problem := check_command(reading.checks, check.target)[1]):
         return (
             f"{process} cannot be checked on this host: {problem}",
-            f"Define it in [{CHECK_PREFIX}{check.target}], as in: command = /usr/bin/pg_isready",
+            f"Add [{CHECK_PREFIX}{check.target}] to Supervisor's configuration, with a line such "
+            "as: command = /usr/bin/pg_isready",
         )
     return None
 

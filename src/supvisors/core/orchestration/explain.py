@@ -378,7 +378,8 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         missed=missed_readiness(slot.rule, reported),
         until=_until(slot),
     )
-    text = text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+    text = text.removesuffix(" ()") + _caveat(cluster, outcome)
+    text += _health_restarts(outcome) + _outdated_self_fence(slot)
     link = _broken_link_of(cluster, outcome)
     return f"{text}. Note that {link}" if link else text
 
@@ -467,9 +468,17 @@ def _caveat(cluster: Cluster, outcome: Outcome) -> str:
     if is_running and cluster.host(_host(outcome)).state is HostState.UNREACHABLE:
         return ". That host does not report, so this is the last known state"
     if run := _unready_run(outcome):
-        restarts = f"; health restarts: {run.health_restarts}" if run.health_restarts else ""
-        return f". It is now {run.health.name}{_last_failure(run)}{restarts}"
+        return f". It is now {run.health.name}{_last_failure(run)}"
     return f". It {shared}" if (shared := shared_machine(cluster, outcome.slot)) else ""
+
+
+def _health_restarts(outcome: Outcome) -> str:
+    """Return a sentence if health checks have restarted a started program on its host, or ''."""
+    run = _started_run(outcome)
+    if run is None or not run.health_restarts:
+        return ""
+    times = "once" if run.health_restarts == 1 else f"{run.health_restarts} times"
+    return f". Its health checks have restarted it {times} on {_host(outcome)}"
 
 
 def shared_machine(cluster: Cluster, slot: Slot) -> str:
@@ -482,11 +491,16 @@ def shared_machine(cluster: Cluster, slot: Slot) -> str:
     return ""
 
 
-def _unready_run(outcome: Outcome) -> Run | None:
-    """Return the report of a program whose start is over, if its current process is not READY."""
+def _started_run(outcome: Outcome) -> Run | None:
+    """Return the report of a program whose start is over."""
     slot = outcome.slot
     is_started = outcome.status.state is State.READY
-    run = slot.reported(slot.run) if is_started and slot.run is not None else None
+    return slot.reported(slot.run) if is_started and slot.run is not None else None
+
+
+def _unready_run(outcome: Outcome) -> Run | None:
+    """Return the report of a program whose start is over, if its current process is not READY."""
+    run = _started_run(outcome)
     return run if run and run.health not in (HealthState.NONE, HealthState.READY) else None
 
 
@@ -644,7 +658,8 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
 
 def _why_not_home(slot: Slot, loading: int) -> str:
     if slot.home:
-        return f"is not the home of its colocated application, which is {', '.join(slot.home)}"
+        home = ", ".join(slot.home)
+        return f"would split its application, which is on {home} and moves only as a whole"
     return (
         f"cannot take its whole colocated application: it lacks one of the programs, is not in the "
         f"addresses of one, or lacks room for all of them (its loading is {loading} %)"

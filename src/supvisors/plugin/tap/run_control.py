@@ -440,7 +440,7 @@ class RunControl:
             del self._unhealthy[hooks]
             namespec = hooks.namespec
             if self.tracker.is_health_restarting(namespec) and self.tracker.respawn(namespec):
-                with hooks.causes.attributed_to(hooks.causes.cause):
+                with hooks.causes.attributed_to(f"restarted because {hooks.causes.cause}"):
                     hooks.process.spawn()
             self._check_gone(namespec)
 
