@@ -50,10 +50,10 @@ class Roles:
 
 @dataclass(frozen=True)
 class Partition:
-    """The links that are down, and the host that is completely unreachable, or ''."""
+    """The links that are down, and the hosts that cannot reach a majority of the servers."""
 
     lines: Lines
-    lost: str = ""
+    lost: tuple[str, ...] = ()
 
 
 def _between(some: Sequence[str], others: Sequence[str] = ALL) -> Lines:
@@ -61,8 +61,9 @@ def _between(some: Sequence[str], others: Sequence[str] = ALL) -> Lines:
     return {*pairs, *((other, one) for one, other in pairs)}
 
 
-def _with_server(roles: Roles, host: str) -> Partition:
-    return Partition(_between([host, roles.server_of[host]]), host)
+def _with_server(roles: Roles, director: str, *members: str) -> Partition:
+    lost = director, *members
+    return Partition(_between([*lost, roles.server_of[director]]), lost)
 
 
 PARTITIONS: Final[dict[str, Callable[[Roles], Partition]]] = {
@@ -70,13 +71,11 @@ PARTITIONS: Final[dict[str, Callable[[Roles], Partition]]] = {
     "follower-with-its-server": lambda r: _with_server(r, r.follower),
     "server-from-servers": lambda r: Partition(_between([r.server_of[r.master]], SERVERS)),
     "server-from-all": lambda r: Partition(_between([r.server_of[r.master]])),
-    "most-hosts-with-one-server": lambda r: Partition(
-        _between([r.master, *MEMBERS, r.server_of[r.master]])
-    ),
+    "most-hosts-with-one-server": lambda r: _with_server(r, r.master, *MEMBERS),
     "master-from-servers": lambda r: Partition(_between([r.master], SERVERS)),
     "member-from-servers": lambda _: Partition(_between(MEMBERS[:1], SERVERS)),
-    "master-mute": lambda r: Partition({(r.master, other) for other in ALL}, r.master),
-    "member-deaf": lambda _: Partition({(other, MEMBERS[0]) for other in ALL}, MEMBERS[0]),
+    "master-mute": lambda r: Partition({(r.master, other) for other in ALL}, (r.master,)),
+    "member-deaf": lambda _: Partition({(other, MEMBERS[0]) for other in ALL}, MEMBERS[:1]),
 }
 CASES: Final = list(itertools.product(PARTITIONS, (False, True)))
 
@@ -133,35 +132,36 @@ def test_nats_cluster_converges_after_a_partition(
 
 
 def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fence: bool) -> None:
-    """Check that the lost host's program fails over, and that the host starts and stops nothing."""
+    """Check that the lost hosts' programs fail over, and that those hosts start and stop none."""
     lost = partition.lost
-    others = hosts.others(partition.lost)
+    others = [name for name in NAMES if name not in lost]
     before = observer.running()
-    done = observer.starts_and_stops(lost)
+    done = observer.starts_and_stops(*lost)
     begin = now()
     hosts.net.cut = partition.lines
     observer.wait_once(*others)
-    print(f"its program runs twice from {now() - begin:.1f} s after the cut on")
+    print(f"their programs run twice from {now() - begin:.1f} s after the cut on")
     master, _ = observer.wait_master(others)
-    wait_for(lambda: observer.followed_master(lost) is None, observer.recent_logs)
+    wait_for(lambda: not any(map(observer.followed_master, lost)), observer.recent_logs)
     pause(LASTS_S * LONG)
-    assert observer.starts_and_stops(lost) == done, observer.recent_logs()
-    (second,) = {*observer.running()} - {*before}
-    assert second[0] == f"of_{lost}"
+    assert observer.starts_and_stops(*lost) == done, observer.recent_logs()
+    copies = sorted({*observer.running()} - {*before})
+    assert [each[0] for each in copies] == sorted(f"of_{name}" for name in lost)
     assert {*before} < {*observer.running()}
     hosts.net.heal()
-    if auto_fence:  # the duplicate runs until an operator unfences the host
+    if auto_fence:  # the duplicates run until an operator unfences the hosts
         pause(2 * LIMIT_S)
-        assert hosts.shows(master)["addresses"][lost] == "ISOLATED", observer.recent_logs()
-        assert hosts.by_name[master].rpc().supvisors.unfence(lost) is True
+        for name in lost:
+            assert hosts.shows(master)["addresses"][name] == "ISOLATED", observer.recent_logs()
+            assert hosts.by_name[master].rpc().supvisors.unfence(name) is True
     _wait_healed(observer, now())
-    assert observer.running() == sorted([second, *(each for each in before if each[1] != lost)])
-    assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES) + 2
+    assert observer.running() == sorted(copies + [each for each in before if each[1] not in lost])
+    assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES) + 2 * len(lost)
     for fragment in ("host lost", "host fenced"):
-        assert not observer.lines(fragment, lost), observer.recent_logs()
-        assert all(f"address={lost}" in line for line in observer.lines(fragment)), (
-            observer.recent_logs()
-        )
+        for name in lost:
+            assert not observer.lines(f"{fragment} address={name}", name), observer.recent_logs()
+        for line in observer.lines(fragment):
+            assert any(f"address={name}" in line for name in lost), observer.recent_logs()
 
 
 def test_programs_of_a_killed_supervisord_are_not_duplicated_while_nats_is_unreachable(
