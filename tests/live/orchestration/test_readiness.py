@@ -263,7 +263,10 @@ def test_autorestart_waits_for_requires_while_there_is_a_master(scenario: Scenar
     for name in names:
         scenario.crash(name)
     scenario.restart_agents("gamma")
-    scenario.wait_master()
+    master = scenario.supvisors(scenario.wait_master())
+    # gamma stays RUNNING while its agent restarts, but the master would start web elsewhere.
+    available = {"address": "gamma", "refused": ""}
+    scenario.wait(lambda: available in master.why("shop:web")["places"], "gamma accepts starts")
     for name in names:
         wait_output(scenario, f"why {name}", "requires store:db, which is STOPPED")
     assert list(map(scenario.starts, names)) == [1, 1]
