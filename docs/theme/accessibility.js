@@ -2,6 +2,7 @@
 addEventListener("load", () => {
   const all = (selector) => document.querySelectorAll(selector);
   document.querySelector(".md-search")?.setAttribute("aria-label", "Search");
+  document.querySelector(".md-dialog")?.setAttribute("role", "status");
   // Copy buttons and nested menus would otherwise be landmarks with identical names.
   for (const nav of all(".md-code__nav, .md-nav .md-nav")) {
     nav.setAttribute("role", "none");

@@ -7,13 +7,21 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
+from collections.abc import Iterator
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from typing import Literal
 
 import pytest
 from lxml import html
+from playwright.sync_api import Page, expect
 
 from supvisors import client
 from tests.package.pages import steps
+from tests.runner.requirements import AXE
+from tests.ui.browser import chromium
 from tools.docs_site import PATTERNS
 
 ROOT = Path(__file__).parents[2]
@@ -64,6 +72,48 @@ def test_site_loads_nothing_from_other_servers(site: Path) -> None:
             addresses += STYLE_RESOURCE.findall(file.read_text())
     assert "docs/images/failover.gif" in addresses
     assert {address for address in addresses if re.match(r"(https?:)?//", address)} == set()
+
+
+@pytest.fixture
+def site_url(site: Path) -> Iterator[str]:
+    """Serve the site over HTTP, because the search does not work from files."""
+    handler = partial(SimpleHTTPRequestHandler, directory=str(site))
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+def axe_violations(page: Page) -> list[str]:
+    page.evaluate(AXE.read_text())
+    found = page.evaluate("axe.run({ preload: false, resultTypes: ['violations'] })")["violations"]
+    return [f"{page.url}: {rule['id']} {node['html']}" for rule in found for node in rule["nodes"]]
+
+
+@pytest.mark.needs("chromium", "npm")
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("look", ["light", "dark"])
+@pytest.mark.parametrize("width_px", [1440, 390])
+def test_pages_and_search_pass_accessibility_checks(
+    site_url: str, width_px: int, look: Literal["light", "dark"]
+) -> None:
+    with chromium() as browser:
+        page = browser.new_page(viewport={"width": width_px, "height": 900}, color_scheme=look)
+        page.goto(f"{site_url}/index.html")
+        faults = axe_violations(page)
+
+        page.goto(f"{site_url}/docs/event-port.html?h=events")
+        page.get_by_title("Copy to clipboard").first.click()
+        expect(page.locator(".md-dialog")).to_contain_text("Copied")
+        expect(page.locator(".md-dialog--active")).to_have_count(0)
+        faults += axe_violations(page)
+
+        page.keyboard.press("/")
+        page.get_by_placeholder("Search").press_sequentially("reboot")
+        expect(page.locator(".md-search-result")).to_contain_text("Operating a cluster")
+        page.wait_for_function("!document.getAnimations().length")
+        faults += axe_violations(page)
+    assert not faults, "\n".join(faults)
 
 
 def test_event_examples_have_a_tab_for_each_language(site: Path) -> None:
