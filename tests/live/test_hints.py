@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from xmlrpc.client import Fault
+
+import pytest
 
 from tests.cli.harness import run
 from tests.live.harness import LiveHost, wait_for
@@ -42,8 +45,12 @@ def test_a_failed_start_suggests_tail_only_if_it_shows_the_error(
     (command,) = re.findall(r"'supvisors (tail .*?)'", failed.stderr)
     shown = run(*command.split(), "-c", host.conf)
     assert (shown.returncode, shown.stdout) == (0, "out of paper\n"), shown.stderr
+    with pytest.raises(Fault, match=r"NO_FILE.*redirect_stderr") as no_stderr:
+        host.rpc().supvisors.tail_process("shop:merged", "", "stderr", 100)
+    assert "stderr_logfile" not in no_stderr.value.faultString
 
     for action in ("start", "why"):
         done = run(action, "shop:mistyped", "-c", host.conf)
         assert "supvisors tail" not in done.stdout + done.stderr
         assert "supvisors cluster update" in done.stdout + done.stderr
+        assert "(can't find command" in done.stdout + done.stderr

@@ -167,14 +167,18 @@ class SupervisorActions:
                 returns the `LogPiece` at that position as JSON. `CHANNEL BYTES run` does the same
                 from the agent's last start of the process, or from the log's end without one.
         """
-        logs = self._hooks(namespec).logs
+        hooks = self._hooks(namespec)
         channel, length, *position = argument.split()
         if channel not in CHANNELS or int(length) < 0:
             raise ValueError(
                 f"invalid log request '{argument}'; expected a channel and a size, such as "
                 "'stdout 4000'"
             )
-        if (log := logs.get(channel)) is None:
+        if channel == "stderr" and hooks.process.config.redirect_stderr:
+            raise RPCError(
+                Faults.NO_FILE, f"{namespec} has redirect_stderr, so its errors are in stdout"
+            )
+        if (log := hooks.logs.get(channel)) is None:
             raise RPCError(
                 Faults.NO_FILE,
                 f"{namespec} has no {channel} log file. Hint: set {channel}_logfile to a file in "

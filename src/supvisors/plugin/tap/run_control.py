@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, SupervisorStates
-from supervisor.xmlrpc import Faults, RPCError
+from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
@@ -285,7 +285,9 @@ class RunControl:
         try:
             yield
         except (RPCError, ValueError) as failure:
-            text = failure.text if isinstance(failure, RPCError) else str(failure)
+            text = str(failure)
+            if isinstance(failure, RPCError):
+                text = failure.text.removeprefix(f"{getFaultDescription(failure.code)}: ")
             error = without_command_line(text, hooks.process.config.command)
             raise
         finally:
