@@ -87,6 +87,12 @@ def test_progress_prints_one_line_per_change(tmp_path: Path) -> None:
     )
 
 
+def test_progress_names_the_check_that_a_start_waits_for(tmp_path: Path) -> None:
+    check = "web:db waits for its readiness check tcp 127.0.0.1:5432"
+    waiting = [plan("web:db") | {"why": f"an operator started web; {check}"}]
+    assert f"starting web:db; {check}\n" in shown(Slow(*[waiting] * 3), tmp_path)
+
+
 def test_other_plans_are_not_shown(tmp_path: Path) -> None:
     assert shown(Slow([plan("web:db")]), tmp_path, lambda _plan: False) == GENERAL
 

@@ -15,7 +15,7 @@ from concurrent import futures
 from typing import Final, TypeVar
 
 from supvisors.api.results import PlanBody
-from supvisors.base.plain_text import printable_lines
+from supvisors.base.plain_text import printable, printable_lines
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.show.progress import waiting_for
@@ -88,4 +88,8 @@ def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
         plans = agent.with_timeout(POLL_TIMEOUT_S).get_plans()
     except CommandError:
         return []  # a lasting problem also fails the main call
-    return [plan_line(plan) for plan in plans if plan_filter(plan)]
+    # After its cause, `why` lists the checks and the requirements that the plan waits for.
+    return [
+        "; ".join([plan_line(plan), *printable(plan["why"]).split("; ")[1:]])
+        for plan in filter(plan_filter, plans)
+    ]
