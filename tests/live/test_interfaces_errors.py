@@ -70,7 +70,7 @@ REFUSED: Final = [
     (Call("start_process", ("ANY", IDLE, "", True), f"start {IDLE} --strategy ANY"), "'ANY'"),
     (Call("conciliate", ("ANY",), "conciliate ANY"), "'ANY'"),
     # no host fits
-    (Call("start_process", ("CONFIG", HEAVY, "", True), f"start {HEAVY}"), "is loaded with 10 %"),
+    (Call("start_process", ("CONFIG", HEAVY, "", True), f"start {HEAVY}"), "has reserved 10 %"),
     # nothing to do
     (
         Call("rolling_restart", (IDLE, 1, True), f"restart {IDLE} --rolling 1"),

@@ -220,7 +220,8 @@ DEFAULT_TIMING: Final = Timing()
 
 def without_details(cause: str) -> str:
     """Return the sentence of a cause, without the request and the strategy that follow it."""
-    return cause.partition(DETAILS)[0]
+    sentence, _, rest = cause.partition(DETAILS)
+    return sentence + rest.partition("]")[2]
 
 
 @immutable

@@ -96,20 +96,30 @@ def test_only_a_start_on_another_host_is_called_a_move(started_on: str, sentence
 
 
 @pytest.mark.parametrize(
-    ("strategy", "words"),
+    ("strategy", "because", "words"),
     [
-        (RunningFailureStrategy.CONTINUE, "CONTINUE (the default)"),
-        (RunningFailureStrategy.STOP_APPLICATION, "STOP_APPLICATION"),
+        (RunningFailureStrategy.CONTINUE, "it has no failover rule", "CONTINUE (the default)"),
+        (
+            RunningFailureStrategy.STOP_APPLICATION,
+            "a failure stops its application",
+            "STOP_APPLICATION",
+        ),
     ],
 )
 def test_explanation_of_a_lost_program_names_its_failure_strategy(
-    strategy: RunningFailureStrategy, words: str
+    strategy: RunningFailureStrategy, because: str, words: str
 ) -> None:
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
     outcome = Outcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
     assert explain.explain(Cluster({}), outcome) == (
-        f"its host beta was lost. Not moved because running_failure_strategy is {words}"
+        f"its host beta was lost. Not moved because {because} "
+        f"[details: running_failure_strategy is {words}]"
     )
+
+
+def test_removing_the_details_keeps_the_sentences_after_them() -> None:
+    text = "Not moved [details: STOP]. Note that the link is broken"
+    assert without_details(text) == "Not moved. Note that the link is broken"
 
 
 @pytest.mark.parametrize(("hosts", "can_move"), [(("beta",), False), (("beta", "gamma"), True)])
@@ -145,7 +155,8 @@ def test_unschedulable_message_gives_the_reason_for_each_host() -> None:
     assert explain.no_host(Cluster(hosts), slot(rule, *"bcef"), ["f"]) == (
         "no host can run it: a is not among the addresses in its rule; b is not running; "
         "c is drained; "
-        "d does not have the program; e is loaded with 70 %, and 40 % more is asked; "
+        "d does not have the program; "
+        "e has reserved 70 % of its capacity, and 40 % more is needed; "
         "f failed to run it"
     )
 

@@ -43,7 +43,8 @@ def test_warns_about_a_crashed_program_until_it_runs_again() -> None:
     (warning,) = warnings(it)
     assert warning.startswith(
         "shop:web is EXITED for 0 s: it ended, on alpha. Not restarted because "
-        "running_failure_strategy is CONTINUE (the default). Hint: "
+        "it has no failover rule [details: running_failure_strategy is CONTINUE (the default)]. "
+        "Hint: "
     )
     assert "run 'supvisors start shop:web' to start it" in warning
     it.ask_master("start_process", WEB)
@@ -88,8 +89,8 @@ def test_warns_about_a_program_that_was_lost_with_its_host() -> None:
     (warning,) = warnings(it, WEB)
     assert "shop:web is FATAL" in warning
     assert (
-        "its host beta was lost. Not moved because running_failure_strategy is CONTINUE (the "
-        "default). Hint: bring beta back"
+        "its host beta was lost. Not moved because it has no failover rule [details: "
+        "running_failure_strategy is CONTINUE (the default)]. Hint: bring beta back"
     ) in warning
 
 

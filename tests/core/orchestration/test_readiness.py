@@ -10,7 +10,13 @@ from supvisors.core.explain.dry_run import try_request
 from supvisors.core.protocol.inputs import DirectCommand
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.reconciler.status import START_TIMEOUT_S
-from supvisors.domain.model import Check, CheckKind, ProcessRule
+from supvisors.domain.model import (
+    Check,
+    CheckKind,
+    ProcessRule,
+    RunningFailureStrategy,
+    StartingFailureStrategy,
+)
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
 from tests.core.executing import ExecutingCluster
@@ -176,3 +182,18 @@ def test_missing_replica_is_a_failure_if_the_other_replica_never_becomes_ready(
     cluster.seconds(int(START_TIMEOUT_S + CHECK.within_s) + 5)
     (application,) = cluster.view("alpha").applications
     assert application.major_failure
+
+
+def test_warning_blames_the_start_strategy_if_a_service_crashes_before_it_is_ready() -> None:
+    service = replace(
+        DB,
+        running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+        starting_failure_strategy=StartingFailureStrategy.STOP,
+        addresses=("alpha",),
+    )
+    cluster = started(db=service)
+    for _attempt in range(2):
+        cluster.report_states("shop:db", "alpha", S.EXITED, expected=False)
+        cluster.seconds(3)
+    (warning,) = (each for each in cluster.view("alpha").warnings if each.startswith("shop:db"))
+    assert "Not restarted because it never became ready" in warning

@@ -165,7 +165,7 @@ def test_warning_gives_the_loading_when_a_replica_does_not_fit() -> None:
     assert it.run_for(5) == []
     assert failures(it) == (False, True)
     (line,) = warnings(it)
-    assert "beta is loaded with 60 %, and 60 % more is asked" in line
+    assert "beta has reserved 60 % of its capacity, and 60 % more is needed" in line
 
 
 def test_manual_start_of_one_replica_does_not_start_the_others() -> None:

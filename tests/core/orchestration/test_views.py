@@ -134,8 +134,8 @@ def test_unschedulable_program_is_fatal_until_it_starts() -> None:
     assert it.status(DB).state is S.FATAL
     assert "beta is drained" in it.why(DB).decided
     assert it.why(WEB).decided == (
-        "it waits for shop:db, which is FATAL. Not started because that program is required and "
-        "its starting_failure_strategy is ABORT (the default)"
+        "it waits for shop:db, which is FATAL. Not started because that program is required "
+        "[details: starting_failure_strategy is ABORT (the default)]"
     )
     it.forget()
     it.set_intent("auto", "beta")

@@ -501,7 +501,8 @@ class ProcessDiagnosis:
             state = outcome.status.state
             reason = outcome.status.reason
             if reason is Reason.CRASHED and info.state is not ProcessState.STOPPED:
-                return f"{reported}. Not restarted {explain.failure_policy(process.rule)}", fix
+                policy = explain.failure_policy(process.rule, reason)
+                return f"{reported}. Not restarted {policy}", fix
             is_in_sequence = process.rule.start_sequence > 0
             if (
                 is_removed

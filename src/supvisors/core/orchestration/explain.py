@@ -114,6 +114,14 @@ _MOVES: Final[Mapping[CauseKind, str]] = {
     CauseKind.DRAIN: "{operator} drained",
 }
 
+#: What each strategy means for a program that has failed, unless it acts on the whole cluster.
+_POLICIES: Final[Mapping[RunningFailureStrategy, str]] = {
+    RunningFailureStrategy.CONTINUE: "it has no failover rule",
+    RunningFailureStrategy.RESTART_PROCESS: "its failover rule does not apply to this failure",
+    RunningFailureStrategy.STOP_APPLICATION: "a failure stops its application",
+    RunningFailureStrategy.RESTART_APPLICATION: "its programs fail over together",
+}
+
 _START: Final = "run 'supvisors start {name}' to start it"
 _ERRORS: Final = "run 'supvisors tail {name} --stderr --address {host}' to see its errors"
 _OUTPUT: Final = "run 'supvisors tail {name} --address {host}' to see its output"
@@ -364,7 +372,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
         details=_details(status.cause),
-        policy=_policy(slot.rule, status.reason),
+        policy=failure_policy(slot.rule, status.reason),
         last_failure=last_failure(outcome),
         next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",
         restart_limit=slot.rule.restart_limit,
@@ -382,15 +390,6 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     text += _health_restarts(outcome) + _outdated_self_fence(slot)
     link = _broken_link_of(cluster, outcome)
     return f"{text}. Note that {link}" if link else text
-
-
-def _policy(rule: ProcessRule, reason: Reason) -> str:
-    """Return a "because ..." phrase for what follows a failure with the given reason."""
-    if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:
-        return "because no other host can run it"
-    if rule.is_service and reason is Reason.CRASHED:
-        return "because it never became ready, and its starting_failure_strategy is STOP"
-    return failure_policy(rule)
 
 
 def last_failure(outcome: Outcome) -> str:
@@ -586,7 +585,7 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
 def describe_blocker(state: str, rule: ProcessRule) -> str:
     """Return a phrase that explains why a required program keeps later ones from starting."""
     strategy = _option("starting_failure_strategy", rule)
-    return f"{state}. Not started because that program is required and its {strategy}"
+    return f"{state}. Not started because that program is required{strategy}"
 
 
 def failed_hosts_of(outcome: Outcome) -> tuple[str, ...]:
@@ -652,7 +651,8 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
         partner = slot.partner_on(cluster.node(host))
         return f"is the machine of {partner}, from which it must stay apart"
     if found is Obstacle.OVERLOADED:
-        return f"is loaded with {known.loading} %, and {slot.rule.expected_loading} % more is asked"
+        needed = slot.rule.expected_loading
+        return f"has reserved {known.loading} % of its capacity, and {needed} % more is needed"
     return _why_not_home(slot, known.loading) if found is Obstacle.NOT_HOME else ""
 
 
@@ -662,7 +662,7 @@ def _why_not_home(slot: Slot, loading: int) -> str:
         return f"would split its application, which is on {home} and moves only as a whole"
     return (
         f"cannot take its whole colocated application: it lacks one of the programs, is not in the "
-        f"addresses of one, or lacks room for all of them (its loading is {loading} %)"
+        f"addresses of one, or lacks room for all of them ({loading} % of its capacity is reserved)"
     )
 
 
@@ -712,19 +712,23 @@ def _host(outcome: Outcome) -> str:
 
 def _option(name: str, rule: ProcessRule) -> str:
     value = getattr(rule, name)
-    return f"{name} is {value.name}" + (" (the default)" * (value is getattr(_DEFAULT_RULE, name)))
+    default = " (the default)" if value is getattr(_DEFAULT_RULE, name) else ""
+    return f"{DETAILS}{name} is {value.name}{default}]"
 
 
-def failure_policy(rule: ProcessRule) -> str:
-    """Return a "because ..." phrase that cites the rule for what follows a program's failure."""
+def failure_policy(rule: ProcessRule, reason: Reason) -> str:
+    """Return a "because ..." phrase for what follows a failure. Its details cite the rule."""
+    if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:
+        return "because no other host can run it"
+    if rule.is_service and reason is Reason.CRASHED:
+        return f"because it never became ready{_option('starting_failure_strategy', rule)}"
     if rule.wait_exit:
         return "because wait_exit is set"
-    text = f"because {_option('running_failure_strategy', rule)}"
-    if rule.running_failure_strategy in CLUSTER_STRATEGIES:
-        text += ", which acts only on a crash on a host that the rule allows"
-    if rule.running_failure_strategy is RunningFailureStrategy.RESTART:
+    strategy = rule.running_failure_strategy
+    text = _POLICIES.get(strategy, "its rule acts only on a crash on a host that the rule allows")
+    if strategy is RunningFailureStrategy.RESTART:
         text += f", and restarts the cluster at most once in {RESTART_INTERVAL_S // 60} minutes"
-    return text
+    return f"because {text}{_option('running_failure_strategy', rule)}"
 
 
 def _why_not_automatic(rule: ProcessRule) -> str:

@@ -709,8 +709,8 @@ class Requests:
         loading = self._slots.hosts[host].loading
         if len(new) > 1 and loading + needed > LOADING_MAX:
             text = (
-                f"{host} is loaded with {loading} %, and these processes together ask for {needed} "
-                "% more. Hint: name fewer processes, or choose another host"
+                f"{host} has reserved {loading} % of its capacity, and these processes together "
+                f"need {needed} % more. Hint: name fewer processes, or choose another host"
             )
             raise RequestRejectedError("FAILED", text)
 
