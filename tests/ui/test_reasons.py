@@ -15,15 +15,18 @@ from tests.ui.shop import OPTIONS, PROGRAMS, RULES, Shop
 pytestmark = pytest.mark.needs("chromium", "npm")
 
 DB = "shop:db"
-TECHNICAL = re.compile(r"RESTART_PROCESS|INFANTICIDE|\w#\w")
+TECHNICAL = re.compile(r"RESTART_PROCESS|INFANTICIDE|_strategy|\w#\w")
+WITHOUT_FAILOVER = """<application name="tool">
+<program name="idle"><addresses>beta</addresses></program></application>"""
 
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
     """Three hosts that resolve conflicts. The tests share them, and must run in order."""
+    rules = RULES.replace("</root>", f"{WITHOUT_FAILOVER}</root>")
     options = f"{OPTIONS}\nconciliation_strategy = INFANTICIDE"
     programs = PROGRAMS.replace("[program:db]", "[program:db]\nautorestart = false")
-    with managed(tmp_path_factory.mktemp("shop"), RULES, options, programs) as cluster:
+    with managed(tmp_path_factory.mktemp("shop"), rules, options, programs) as cluster:
         yield Shop(cluster)
 
 
@@ -91,6 +94,13 @@ def test_reason_after_the_loss_of_a_host(tab: Tab, shop: Shop) -> None:
     shop.cluster.wait_operation()
     assert shop.admin.post(f"processes/{DB}/move", {"address": "beta"}).status == 200
     expect_reason(tab, DB, f"An operator (eve by http) moved {DB} to beta")
+    assert shop.admin.post("processes/tool:idle/start").status == 200
     shop.cluster.kill_host("beta")
     expect_reason(tab, DB, "Moved from beta, which stopped responding")
     assert "[details: RESTART_PROCESS]" in why(shop, DB)
+
+    for view in ("overview", "application?name=tool", "application?name=tool&section=processes"):
+        tab.go(view)
+        expect(tab.main).to_contain_text("Not moved because it has no failover rule")
+        expect(tab.main).not_to_contain_text(TECHNICAL)
+    assert "[details: running_failure_strategy is CONTINUE" in why(shop, "tool:idle")

@@ -9,13 +9,10 @@ import { Histogram } from "../components/plots";
 import { Choice, Clock, clockText, kindOf, Name, Sentence, State } from "../components/text";
 import { clockAheadMs, clusterSummary } from "../state/cluster";
 import { type Entry, entryTest, type Filter } from "../state/entries";
-import { dateText, formatDuration } from "../state/format";
+import { dateText, formatDuration, withoutDetails } from "../state/format";
 import { type History, useHistory } from "../state/history";
 import { go, linkTo, linkWith, query } from "../state/route";
 import { STATES } from "./Processes";
-
-/** The request and the strategy that follow a reason. Only the tooltip shows them. */
-const DETAILS = / ?\[details: [^\]]*\]/g;
 
 export const HOUR_MS = 3_600_000;
 const SPANS_MS = [120_000, 900_000, 2 * HOUR_MS, 8 * HOUR_MS, 24 * HOUR_MS, 168 * HOUR_MS];
@@ -41,7 +38,7 @@ function EntryCells({ entry }: { entry: Entry }) {
         {tone ? <State name={what} tone={tone} /> : what}
         {host && ` on ${host}`}
       </Cell>
-      <Cell title={why}>{why.replace(DETAILS, "")}</Cell>
+      <Cell title={why}>{withoutDetails(why)}</Cell>
     </>
   );
 }

@@ -10,7 +10,7 @@ import type { ClusterProblem } from "../../api/types";
 import { HeldList } from "../../components/held";
 import { Age, Name, Sentence } from "../../components/text";
 import { clusterSummary, freshness, processes } from "../../state/cluster";
-import { formatNumber, pluralize } from "../../state/format";
+import { formatNumber, pluralize, withoutDetails } from "../../state/format";
 import { useQuery } from "../../state/query";
 import { linkTo } from "../../state/route";
 
@@ -59,7 +59,13 @@ function Affected({ problem }: { problem: ClusterProblem }) {
           {has_moved ? <ArrowRight class="good" /> : <CircleX class="bad" />}
           <p>
             <Name kind="process" name={namespec} />{" "}
-            {has_moved ? `moved to ${address}` : <span class="quiet">— {reason}</span>}
+            {has_moved ? (
+              `moved to ${address}`
+            ) : (
+              <span class="quiet" title={reason}>
+                — {withoutDetails(reason)}
+              </span>
+            )}
           </p>
         </li>
       ))}
@@ -129,8 +135,8 @@ function Problem({ problem, conflictIndex, ask }: ProblemProps) {
         <Sentence text={title} />
       </h3>
       {reason && (
-        <p>
-          <Sentence text={reason} />
+        <p title={reason}>
+          <Sentence text={withoutDetails(reason)} />
         </p>
       )}
       {conflictIndex < 0 ? (
