@@ -65,6 +65,9 @@ def test_reason_after_a_crash(tab: Tab, shop: Shop) -> None:
     crash(shop.cluster, DB, "beta")
     expect_reason(tab, DB, f"Restarted after {DB} failed on beta")
     assert "[details: RESTART_PROCESS]" in why(shop, DB)
+    tab.row(DB).get_by_role("link").first.click()
+    expect(tab.page.get_by_text("Last decision")).to_be_visible()
+    expect(tab.page.get_by_text("it was started on beta")).to_be_visible()
 
 
 def test_reason_after_a_conflict(tab: Tab, shop: Shop) -> None:

@@ -58,7 +58,7 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
                   ? why.wanted_why
                   : "",
                 Count: why.scale ? `${why.scale.count} of ${why.scale.numprocs}` : "",
-                "Last decision": why.decided,
+                "Last decision": why.decided || (why.slots.length === 1 ? why.slots[0]?.why : ""),
                 Arguments: why.arguments,
                 ...placesOf(why),
               }}

@@ -218,7 +218,7 @@ function AllowedViewer({ namespecs, isCompact }: ViewerProps) {
         <Choice
           label="Host"
           value={on}
-          options={[["", "Any host"], ...hosts.names.value]}
+          options={[["", "Current host"], ...hosts.names.value]}
           choose={(on) => go(linkWith({ on }))}
         />
         {!isCompact && (
