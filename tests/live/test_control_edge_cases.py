@@ -105,7 +105,7 @@ def a_disabled_loader_holds_back_a_start(hosts: Cluster) -> None:
         rpc.start_application("CONFIG", "shop", True)
     assert rpc.stop_application("shop", True) is True
     rpc.disable("shop:loader")
-    with pytest.raises(Fault, match="shop:loader is disabled. Hint: run .supvisors enable"):
+    with pytest.raises(Fault, match="shop:loader is disabled"):
         rpc.start_application("CONFIG", "shop", True)
     pause(3)  # time for a wrong start
     runs(hosts, "shop:db", [])

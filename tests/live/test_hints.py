@@ -12,15 +12,32 @@ from tests.cli.harness import run
 from tests.live.harness import LiveHost, wait_for
 
 RULES = """<root><application name="shop">
-  <program name="merged"/><program name="mistyped"/>
+  <program name="merged"/><program name="mistyped"/><program name="mute"/><program name="piped"/>
 </application></root>"""
 PROGRAMS = """
 [group:shop]
-programs = merged, mistyped
+programs = merged, mistyped, mute, piped
 
 [program:merged]
 command = sh -c "echo out of paper >&2; exit 3"
 redirect_stderr = true
+autostart = false
+startsecs = 1000
+startretries = 0
+
+[program:mute]
+command = false
+stdout_logfile = NONE
+stderr_logfile = NONE
+autostart = false
+startsecs = 1000
+startretries = 0
+
+[program:piped]
+command = false
+redirect_stderr = true
+stdout_logfile = /dev/null
+stdout_logfile_maxbytes = 0
 autostart = false
 startsecs = 1000
 startretries = 0
@@ -54,3 +71,8 @@ def test_a_failed_start_suggests_tail_only_if_it_shows_the_error(
         assert "supvisors tail" not in done.stdout + done.stderr
         assert "supvisors cluster update" in done.stdout + done.stderr
         assert "(can't find command" in done.stdout + done.stderr
+
+        for name in ("shop:mute", "shop:piped"):
+            done = run(action, name, "-c", host.conf)
+            assert "supvisors tail" not in done.stdout + done.stderr
+            assert "set stdout_logfile" in done.stdout + done.stderr

@@ -413,5 +413,6 @@ class OrphanKeeper:
             change.cause,
             index=before.index,
             program=before.program,
+            has_log=before.has_log,
         )
         self._handle_input(change)

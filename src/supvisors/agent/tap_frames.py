@@ -67,6 +67,7 @@ class ProcessFrame(msgspec.Struct):
     timing: tuple[int, int, int]
     index: int | None = None
     program: str = ""
+    has_log: bool = True
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -335,6 +336,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         timing=after.timing if after is not None else DEFAULT_TIMING,
         index=after.index if after is not None else None,
         program=after.program if after is not None else "",
+        has_log=after is None or after.has_log,
     )
 
 
@@ -357,6 +359,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         timing=Timing(*frame.timing),
         index=frame.index,
         program=frame.program[:TEXT_LENGTH_MAX],
+        has_log=frame.has_log,
     )
 
 

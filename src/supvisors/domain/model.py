@@ -242,6 +242,7 @@ class ProcessInfo:
         timing: its configured timing options.
         index: `process_num` minus `numprocs_start`, or None if its name does not use `process_num`.
         program: the name in its `[program:x]` section, or '' if that is not known.
+        has_log: some of its output goes to a file, so `supvisors tail` can show it.
     """
 
     group: str
@@ -257,6 +258,7 @@ class ProcessInfo:
     timing: Timing = DEFAULT_TIMING
     index: int | None = None
     program: str = ""
+    has_log: bool = True
 
     @property
     def namespec(self) -> str:

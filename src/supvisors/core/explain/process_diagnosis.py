@@ -358,8 +358,7 @@ class ProcessDiagnosis:
                 warning = Notice(
                     "crash_loop",
                     f"{name} is in a crash loop on {address.name}: {ended}",
-                    f"run 'supvisors tail {name} --stderr --address {address.name}' to see its "
-                    "errors",
+                    explain.see_errors(info, address.name),
                     address.name,
                 )
                 reason = f"it keeps crashing ({ended}). Its log may show why"
@@ -643,7 +642,7 @@ def _failed_checks(
             continue
         state = f"{process.infos[address].state.name} ({health.state.name.lower()})"
         reason = f": {health.reason}" if health.reason else ""
-        fix = f"run 'supvisors tail {name} --stderr --address {address.name}' to see its errors"
+        fix = explain.see_errors(process.infos[address], address.name)
         check = (
             process.rule.readiness if health.state is HealthState.LATE else process.rule.liveness
         )

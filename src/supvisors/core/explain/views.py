@@ -348,9 +348,7 @@ class Views:
         elif status.state is State.BLOCKED:
             blocker = self._blocker(status.subject)
         text = explain.explain(cluster, outcome, blocker)
-        has_failed = status.state is State.FAILED  # the lookup visits every host
-        unspawned = self._processes.unspawned(outcome.slot.namespec) if has_failed else ()
-        hint = explain.hint(cluster, outcome, unspawned)
+        hint = explain.hint(cluster, outcome, self._processes.info_at)
         return SlotStatus(replica, status.state, status.reason.value, text, hint, status.subject)
 
     def _blocker(self, namespec: str) -> str:

@@ -148,18 +148,17 @@ class DirectCommands:
         if run.has_started and not run.awaits_readiness:
             return ""
         rule = self._processes.program_rule(part.namespec)
+        info = self._processes.info_at(part.namespec, part.address.name)
+        hint = f". Hint: {explain.see_errors(info, part.address.name)}" if info is not None else ""
         if run.health in FAILED_HEALTH:
             return (
                 f"{part.namespec} is not ready: {explain.missed_readiness(rule, run)}. It keeps "
-                f"running. Hint: run 'supvisors tail {part.namespec}' to see its output"
+                f"running{hint}"
             )
         if run.is_alive:
             return None
         if run.awaits_readiness:
-            return (
-                f"{part.namespec} ended before {explain.readiness_check(rule)} had passed. Hint: "
-                f"run 'supvisors tail {part.namespec} --stderr' to see its errors"
-            )
+            return f"{part.namespec} ended before {explain.readiness_check(rule)} had passed{hint}"
         return f"{part.namespec} is {'FATAL' if run.phase is Phase.START_FAILED else 'STOPPED'}"
 
     def _stop_result(self, command: _Command, part: _Target) -> str | None:

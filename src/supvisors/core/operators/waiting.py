@@ -317,8 +317,7 @@ class WaitingRequests:
         text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome, entry)}"
         # A blocked slot needs no hint, because the program that blocks it is listed too.
         has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
-        unspawned = self._processes.unspawned(name)
-        hint = explain.hint(self._slots.cluster(may_act=False), outcome, unspawned)
+        hint = explain.hint(self._slots.cluster(may_act=False), outcome, self._processes.info_at)
         return f"{text}. Hint: {hint}" if has_hint else text
 
     def _is_surplus_replica(self, wait: _Wait, outcome: Outcome) -> bool:

@@ -6,7 +6,7 @@ No decision depends on these texts.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -34,6 +34,7 @@ from supvisors.domain.model import (
     NO_INDEX,
     ConciliationStrategy,
     HealthState,
+    ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
 )
@@ -122,14 +123,16 @@ _POLICIES: Final[Mapping[RunningFailureStrategy, str]] = {
     RunningFailureStrategy.RESTART_APPLICATION: "its programs fail over together",
 }
 
+_InfoAt = Callable[[str, str], ProcessInfo | None]
+
 _START: Final = "run 'supvisors start {name}' to start it"
 _ERRORS: Final = "run 'supvisors tail {name} --stderr --address {host}' to see its errors"
-_OUTPUT: Final = "run 'supvisors tail {name} --address {host}' to see its output"
 _NOT_SPAWNED: Final = (
     "correct the program's section in Supervisor's configuration on {host} and run "
     "'supvisors cluster update'"
 )
 _LOG_UNREACHABLE: Final = "read its log when {host} is reachable again"
+_NO_LOG: Final = "set stdout_logfile and stderr_logfile to files on {host} to see its output"
 _RETRY: Final = _ERRORS + ", then 'supvisors start {name}'"
 _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
@@ -142,7 +145,7 @@ _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy
 _MEET: Final = rejections.meet_requirement("{subject}")
 _NOT_LOCAL: Final = "give the command on another host, or choose another strategy with --strategy"
 _UNHEALTHY: Final = (
-    f"{_OUTPUT}. If restarts do not help, it is left running, and restarted again within ten "
+    f"{_ERRORS}. If restarts do not help, it is left running, and restarted again within ten "
     "minutes"
 )
 _KEEPS_TRYING: Final = (
@@ -237,7 +240,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
     (State.FAILED, Reason.NOT_READY): (
         "it is not ready on {subject}: {missed}. It keeps running and is still checked",
-        _OUTPUT + ". Fix the program and run 'supvisors restart {name}', or raise 'within' if it "
+        _ERRORS + ". Fix the program and run 'supvisors restart {name}', or raise 'within' if it "
         "needs more time",
     ),
     (State.FAILED, Reason.RESTART_LIMIT): (
@@ -520,12 +523,11 @@ def _outdated_self_fence(slot: Slot) -> str:
     )
 
 
-def hint(cluster: Cluster, outcome: Outcome, unspawned: Collection[str] = ()) -> str:
+def hint(cluster: Cluster, outcome: Outcome, info_at: _InfoAt = lambda _name, _host: None) -> str:
     """Return what an operator can do about a program's status, or '' if nothing is needed.
 
     Args:
-        unspawned: the hosts on which no process of the program is known to have exited. If a start
-            has failed there, the program could not be spawned and wrote no log.
+        info_at: returns the last reported state for a namespec and a host.
     """
     slot = outcome.slot
     status = outcome.status
@@ -548,7 +550,8 @@ def hint(cluster: Cluster, outcome: Outcome, unspawned: Collection[str] = ()) ->
         text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
     if slot.replica:
         text = text.replace("start {name}'", "start {name} --address {host}'")
-    return _with_readable_log(text, cluster, outcome, unspawned).format(
+    info = info_at(slot.namespec, _host(outcome))
+    return _with_readable_log(text, cluster, outcome, info).format(
         name=slot.namespec,
         application=slot.namespec.partition(":")[0],
         subject=status.subject,
@@ -556,16 +559,24 @@ def hint(cluster: Cluster, outcome: Outcome, unspawned: Collection[str] = ()) ->
     )
 
 
+def see_errors(info: ProcessInfo, host: str) -> str:
+    """Return a hint on how to see the error output of a process on a host that reports."""
+    return (_ERRORS if info.has_log else _NO_LOG).format(name=info.namespec, host=host)
+
+
 def _with_readable_log(
-    text: str, cluster: Cluster, outcome: Outcome, unspawned: Collection[str]
+    text: str, cluster: Cluster, outcome: Outcome, info: ProcessInfo | None
 ) -> str:
     """Replace the advice to run `tail` in a hint's template if that command would fail."""
-    host = _host(outcome)
     run = outcome.slot.run
-    if cluster.host(host).state is not HostState.REPORTING:
-        return text.replace(_ERRORS, _LOG_UNREACHABLE).replace(_OUTPUT, _LOG_UNREACHABLE)
-    has_no_log = run is not None and run.phase is Phase.START_FAILED and host in unspawned
-    return text.replace(_ERRORS, _NOT_SPAWNED) if has_no_log else text
+    if cluster.host(_host(outcome)).state is not HostState.REPORTING:
+        return text.replace(_ERRORS, _LOG_UNREACHABLE)
+    if info is None:
+        return text
+    was_spawned = info.exit is not None and info.exit.run_time_ms is not None
+    if run is not None and run.phase is Phase.START_FAILED and not was_spawned:
+        return text.replace(_ERRORS, _NOT_SPAWNED)
+    return text if info.has_log else text.replace(_ERRORS, _NO_LOG)
 
 
 def left_running(slot: Slot, *, is_drain: bool) -> str:

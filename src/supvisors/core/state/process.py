@@ -363,4 +363,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         before.timing if before is not None else DEFAULT_TIMING,
         before.index if before is not None else None,
         before.program if before is not None else "",
+        before is None or before.has_log,
     )

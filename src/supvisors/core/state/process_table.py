@@ -122,14 +122,11 @@ class ProcessTable:
         """Return the process with this namespec, or None if no host has it."""
         return self._by_namespec.get(named)
 
-    def unspawned(self, namespec: str) -> set[str]:
-        """Return the hosts on which a program has no record of a process that ran and exited."""
+    def info_at(self, namespec: str, host: str) -> ProcessInfo | None:
+        """Return the last state of a process that a host has reported, or None if there is none."""
         process = self.find(namespec)
-        return {
-            address.name
-            for address, info in (process.infos.items() if process is not None else ())
-            if info.exit is None or info.exit.run_time_ms is None
-        }
+        address = self._addresses.get(host)
+        return process.infos.get(address) if process and address is not None else None
 
     def find_all(self, names: Iterable[str]) -> list[Process]:
         """Return the known processes with these namespecs, sorted by application and name."""

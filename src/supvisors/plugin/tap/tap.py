@@ -31,6 +31,9 @@ from supvisors.runtime.run_json import report_to_json
 
 Listener = Callable[[Any], None]
 
+#: Prefixes of the log paths that cannot be read back, such as /dev/stdout.
+_NOT_FILES = ("/dev/std", "/dev/null", "/dev/fd/", "/proc/")
+
 
 class Tap:
     """Records the process events of one supervisord, across its reloads.
@@ -268,6 +271,7 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "timing": [int(config.startsecs), int(config.startretries), int(config.stopwaitsecs)],
         "index": index_of(config),
         "program": section_of(config).partition(":")[2].strip(),
+        "has_log": any(not log.path.startswith(_NOT_FILES) for log in hooks.logs.values()),
     }
 
 
