@@ -189,7 +189,7 @@ def a_member_cannot_update_other_hosts(hosts: Cluster) -> None:
     output = run_command(hosts, fleet.update, "beta", yes=True)
     assert output.startswith("beta:\n  no group to update\n")
     assert "nothing was updated due to errors on alpha, gamma" in output
-    assert "beta is not allowed to send commands" in output
+    assert "it accepts commands only from the directors (alpha)" in output
 
 
 def the_agent_is_not_updated(hosts: Cluster) -> None:
