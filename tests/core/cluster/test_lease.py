@@ -15,7 +15,7 @@ from supvisors.core.protocol.inputs import (
     MasterRequest,
     Wake,
 )
-from supvisors.core.protocol.messages import LeaseValue, Request
+from supvisors.core.protocol.messages import LeaseValue, Request, Vote
 from supvisors.core.protocol.outputs import (
     LeaseOutput,
     ReadLease,
@@ -265,7 +265,24 @@ def test_agent_releases_the_lease_when_it_exits() -> None:
     outputs = stage.core.handle(stage.now, AgentLeaving())
     (write,) = of(WriteLease, outputs)
     assert (write.revision, write.value) == (stage.key.revision, LeaseValue("", "", 1))
-    assert [sent.heartbeat.leads for sent in of(SendHeartbeat, outputs)] == [False]
+    (notice,) = (sent.heartbeat for sent in of(SendHeartbeat, outputs))
+    assert (notice.leads, notice.vote) == (False, Vote(1, LOCAL, "1"))
+
+
+@pytest.mark.parametrize(("boot", "next_holder"), [("1", LOCAL), ("a later agent", "beta")])
+def test_leave_notice_of_the_holder_frees_a_lease_whose_release_has_failed(
+    boot: str, next_holder: str
+) -> None:
+    stage = director(Topology.NATS)
+    stage.key.revision += 1
+    stage.key.value = LeaseValue("beta", boot, 7)
+    stage.seconds(4)
+    beta = stage.peers["beta"]
+    beta.heartbeats = False
+    vote = Vote(7, "beta", "1")
+    stage.handle_input(beta.ticked(round(1000 * stage.now), vote=vote, leaving="agent", grace_s=15))
+    stage.seconds(2)
+    assert stage.key.value.holder == next_holder
 
 
 def test_resign_does_nothing_unless_the_lease_is_held() -> None:

@@ -348,10 +348,13 @@ class Coordinator:
         # No host follows a fenced director, so its lease would leave the cluster without a master.
         is_admitted = is_admitted and not self.membership.is_fenced_out
         departing = self.membership.departing & self._addresses.others
+        leaving = self._addresses.of(self.membership.leaving & self.membership.directors)
+        votes = {peer.name: peer.heartbeat.vote for peer in leaving if peer.heartbeat is not None}
         self.lease.advance(
             may_hold=is_fit and is_admitted,
             epoch=leadership.highest_epoch,
             departing=[peer.name for peer in self._addresses.of(departing)],
+            resigned=[vote for name, vote in votes.items() if vote and vote.address == name],
         )
         return leadership.follow(usable, self.lease.held)
 

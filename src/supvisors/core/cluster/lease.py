@@ -1,8 +1,9 @@
 """The master lease in NATS mode: one key that directors write with compare-and-set.
 
 The holder steps down `HOLD_S` after it *sent* its last accepted write. Another director takes the
-key only after it has seen the same revision for `TTL_S` by its own clock. There are therefore never
-two holders, as long as clock rates differ by less than a third (semantics, section 4).
+key only after it has seen the same revision for `TTL_S` by its own clock, or after the holder has
+exited. There are therefore never two holders, as long as clock rates differ by less than a third
+(semantics, section 4).
 
 Each new token is higher than every epoch that its writer knows. The token is stored in the value
 instead of using the revision, because a recreated bucket starts its revisions at 1 again.
@@ -78,6 +79,7 @@ class Lease:
         self._own = shared.addresses.local.name, incarnation
         self._rank = rank
         self._departing: Collection[str] = ()
+        self._resigned: Collection[Vote] = ()
         self._in_flight: _Operation | None = None
         self._count = 0
         self._revision = 0
@@ -122,16 +124,26 @@ class Lease:
         """Return whether this agent's term as master, identified by `mastership`, has ended."""
         return mastership != self.held or self.has_expired
 
-    def advance(self, *, may_hold: bool, epoch: int, departing: Collection[str] = ()) -> None:
+    def advance(
+        self,
+        *,
+        may_hold: bool,
+        epoch: int,
+        departing: Collection[str] = (),
+        resigned: Collection[Vote] = (),
+    ) -> None:
         """Give up, read, acquire or renew the master lease, whichever is due.
 
         Args:
             may_hold: this agent is eligible to be master.
             epoch: the highest known epoch.
             departing: the other directors that are shutting down or have shut down.
+            resigned: the terms of the masters that have sent a leave notice. Their release of the
+                lease fails if a renewal was still in flight.
         """
         now = self._clock.now
         self._departing = departing
+        self._resigned = resigned
         self._highest = max(self._highest, epoch)
         may_hold = may_hold and not self.excludes_us
         if self.has_expired:
@@ -193,7 +205,10 @@ class Lease:
 
         A deleted lease must expire first, because its holder may not have noticed the deletion.
         """
-        is_free = self._highest == 0 if self.seen is None else not self.seen.holder
+        if (seen := self.seen) is None:
+            is_free = self._highest == 0
+        else:
+            is_free = not seen.holder or Vote(seen.token, seen.holder, seen.boot) in self._resigned
         before = self._directors.names[: self._rank] if self._directors is not None else ()
         rank = self._rank - sum(name in self._departing for name in before)
         return self.seen_s + rank * RANK_S + (0.0 if is_free else TTL_S)
