@@ -61,3 +61,11 @@ def test_the_preview_warns_that_a_program_with_stopped_replicas_starts_as_one_in
     text = rules_text("<instances>one</instances>").decode()
     body: Any = apply_rules(context, text, "new.xml", True)
     assert "these programs will now start automatically: web:web_2" in body["warnings"]
+
+
+def test_the_preview_warns_about_a_program_rule_that_matches_no_process() -> None:
+    context = replace(context_for(VIEW), rules_checker=source_with_file(""))
+    text = '<root><application name="web"><program name="web"/></application></root>'
+    body: Any = apply_rules(context, text, "new.xml", True)
+    (warning,) = (each for each in body["warnings"] if "on any host" in each)
+    assert 'use pattern="^web" instead of name' in warning

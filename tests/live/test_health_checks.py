@@ -118,6 +118,8 @@ class Shop:
         wait_for(lambda: "UNHEALTHY" in self.states(name), self.hosts.logs)
         reasons = [each["reason"] for each in self.health(name) if each["statecode"] == 4]
         assert reasons[-1].startswith(reason)
+        why = self.host.rpc().supvisors.why
+        wait_for(lambda: why(f"shop:{name}")["restarts"], "the restart is counted", every_s=0.1)
 
     def tries(self, name: str) -> list[str]:
         path = self.file(f"{name}.tries")

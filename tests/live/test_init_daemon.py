@@ -103,7 +103,9 @@ def test_join_and_a_second_init_serve_the_web_ui_on_the_network(host: LiveHost) 
     launch(host, SOCKET + CLIENT.replace("//", "//%(here)s/"))
     succeeded(init(host.conf, "--reload", "--web", "off", "--name", "a", *place()))
     assert "http_" not in host.conf.read_text().partition("[supvisors]")[2]
-    assert "update supvisors supvisors_http" in succeeded(init(host.conf, "--web", "network"))
+    output = succeeded(init(host.conf, "--web", "network"))
+    assert output.index("update supvisors supvisors_http") < output.index("supvisors ui")
+    assert "add each further host" not in output
     check_one_line(init(host.conf, "--web", "off"), 1, "http_port")
     host.ctl("update", "supvisors", "supvisors_http")
     wait_for(lambda: run("ui", "--no-browser", "-c", host.conf).stdout.startswith("https:"))

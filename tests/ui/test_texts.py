@@ -35,6 +35,7 @@ PROGRAMS = """
 [program:echo]
 command = tail -f -s 0.05 %(here)s/input
 stdout_logfile = %(here)s/echo.log
+redirect_stderr = true
 startsecs = 0
 stopsignal = KILL
 [program:complain]

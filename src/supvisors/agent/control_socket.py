@@ -46,9 +46,9 @@ UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 REPAIR_PERIOD_S: Final = 1.0
 
 NO_HTTP_SERVER: Final = (
-    "the HTTP server of this host is not responding. Hint: check 'supervisorctl status "
-    "supvisors_http'; if that program does not exist, set http_port in [supvisors] and run "
-    "'supervisorctl update'"
+    "the HTTP server of this host is not responding. Hint: if it has just been started, try again "
+    "in a few seconds. Otherwise check 'supervisorctl status supvisors_http'; if that program does "
+    "not exist, set http_port in [supvisors] and run 'supervisorctl update'"
 )
 _CREDENTIALS: Final = struct.Struct("3i")
 

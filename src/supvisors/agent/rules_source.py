@@ -20,6 +20,7 @@ from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
 from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
 from supvisors.rules.changes import changes
+from supvisors.rules.lint import unmatched_programs
 from supvisors.rules.table import BYTES_MAX
 from supvisors.rules.validation import validate_rules
 
@@ -136,7 +137,7 @@ class RulesSource:
         try:
             rules, warnings = parse_files(files, self._host_names(), self._settings())
             found = validate_rules(rules, self._settings(), processes)
-            warnings += tuple(found.warnings)
+            warnings += (*found.warnings, *unmatched_programs(rules, processes))
             if found.problems:
                 raise ConfigError(tuple(found.problems))
         except ConfigError as error:

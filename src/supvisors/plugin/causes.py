@@ -30,7 +30,8 @@ class Causes:
     Attributes:
         cause: a message, or '' before the first start or stop.
         restarts: the number of automatic restarts since the last start of any other kind.
-        is_deferred_restart: the next start is an `autorestart` that was left to the master.
+        is_counted_restart: the next start counts as an automatic restart, because it follows a
+            failed health check or is an `autorestart` that was left to the master.
         is_automatic: True while Supervisor's `transition` runs, which performs `autostart`,
             `autorestart` and retries.
     """
@@ -38,7 +39,7 @@ class Causes:
     def __init__(self, is_local: Callable[[], bool] = lambda: False) -> None:
         self.cause = ""
         self.restarts = 0
-        self.is_deferred_restart = False
+        self.is_counted_restart = False
         self.is_automatic = False
         self._requested_cause = ""
         self._is_local = is_local
@@ -64,8 +65,8 @@ class Causes:
         """Record why the process is starting. `state` is its previous `ProcessStates` value."""
         if not self.is_automatic:
             self.cause = self._requested_cause or self._command_cause()
-            self.restarts = self.restarts + 1 if self.is_deferred_restart else 0
-            self.is_deferred_restart = False
+            self.restarts = self.restarts + 1 if self.is_counted_restart else 0
+            self.is_counted_restart = False
         elif state == ProcessStates.EXITED:
             self.cause = BY_AUTORESTART
             self.restarts += 1

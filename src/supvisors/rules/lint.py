@@ -1,4 +1,4 @@
-"""Warns about rules that do not match the programs configured on one host."""
+"""Warns about rules that do not match the programs configured on one host, or on any."""
 
 from __future__ import annotations
 
@@ -50,6 +50,32 @@ def lint_rules(
     return in_file_order(diagnostics.warnings)
 
 
+def unmatched_programs(
+    rules: ClusterRules, processes: Mapping[str, Sequence[str]]
+) -> tuple[ConfigProblem, ...]:
+    """Return a warning for each program rule of an existing application that has no effect.
+
+    Args:
+        processes: the process names of each group, on all hosts.
+    """
+    diagnostics = Diagnostics(rules.file)
+    for managed in rules.declared:
+        groups = [group for group in processes if rules.application_of(group) is managed]
+        names = list(dict.fromkeys(name for group in groups for name in processes[group]))
+        for program in managed.programs if groups else ():
+            if not any(map(program.matches, names)):
+                problem = f"no process of the group {managed.name} on any host matches this rule"
+                hint = f"{_program_hint(program.text, names)}. Ignore this if the program is new"
+                diagnostics.add_warning(program.line, program.path, problem, hint)
+    return in_file_order(diagnostics.warnings)
+
+
+def _program_hint(text: str, names: Sequence[str]) -> str:
+    if any(name.rstrip("0123456789_-") == text for name in names):
+        return f'To match all its processes, use pattern="^{text}" instead of name'
+    return name_hint(text, names, "processes")
+
+
 def _check_formula(
     managed: ManagedApplication, names: Sequence[str], diagnostics: Diagnostics
 ) -> None:
@@ -75,9 +101,7 @@ def _check_programs(
         matching = [name for name in names if program.matches(name)]
         if not matching:
             problem = f"no process of the group {managed.name} on this host matches this rule"
-            hint = name_hint(program.text, names, "processes")
-            if any(name.rstrip("0123456789_-") == program.text for name in names):
-                hint = f'To match all its processes, use pattern="^{program.text}" instead of name'
+            hint = _program_hint(program.text, names)
             diagnostics.add_warning(program.line, program.path, problem, hint + _ELSEWHERE)
         elif program not in applicable.values():
             problem = (

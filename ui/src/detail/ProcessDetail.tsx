@@ -37,7 +37,7 @@ function placesOf(why: Why): Record<string, string> {
     formatList(places.filter(({ refused }) => refused === reason).map(({ address }) => address));
   const reasons = [...new Set(places.map(({ refused }) => refused))].filter(Boolean);
   return {
-    "Can start on": hostsFor("") || (why.addresses.length ? "no other host" : "no host"),
+    "Can start on": hostsFor("") || (why.addresses.length ? "" : "no host"),
     "Cannot start on": reasons.map((reason) => `${hostsFor(reason)}: it ${reason}`).join("; "),
   };
 }

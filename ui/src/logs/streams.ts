@@ -14,7 +14,8 @@ export class LogStreams {
 
   /** Whether a log has not responded yet. */
   get isLoading(): boolean {
-    return [...this.open.values()].some(({ source }) => !source.address);
+    const sources = [...this.open.values()].map(({ source }) => source);
+    return sources.some((source) => !source.address && !this.isBesideStdout(source));
   }
 
   /** Opens and closes streams. The lines of the logs that stay are kept. */
@@ -32,14 +33,19 @@ export class LogStreams {
       }
   }
 
+  private isBesideStdout({ namespec, channel }: Source): boolean {
+    return channel === "stderr" && this.open.has(`stdout ${namespec}`);
+  }
+
   private begin(key: string, source: Source): void {
     const { namespec, channel } = source;
     const close = follow(
       () => ({ tail: { namespec, channel, address: this.address, ...source.place } }),
       ({ event, data }) => {
         if (event === "output") source.apply(data);
-        else if (event === "problem" || event === "error") source.fail(data.detail);
-        else return;
+        else if (event !== "problem" && event !== "error") return;
+        // With redirect_stderr it is normal that only stdout has a log.
+        else if (data.fault !== "NO_FILE" || !this.isBesideStdout(source)) source.fail(data.detail);
         if (source.isBehind) {
           close();
           source.skip();

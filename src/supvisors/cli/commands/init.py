@@ -105,7 +105,8 @@ def _set_up(
     with target.open() as store:
         needs_key = not store.has_own() and not setup.has_block(JOIN)
     has_work = bool(changes) or needs_key
-    needs_reload = has_work or not activate.is_agent_running(setup.file)
+    was_running = activate.is_agent_running(setup.file)
+    needs_reload = has_work or not was_running
     pid = setup.check_interpreter(reload=reload) if needs_reload else 0
     if reload := reload and needs_reload:
         activate.check_reload(setup.planned, pid)
@@ -132,9 +133,21 @@ def _set_up(
         activate.reload_and_wait(setup.planned, pid, lambda status: not status["plans"])
         print(f"Supvisors is running on {target.settings.local.name}.")
     step = activate.activation_step(setup.file, pid) if needs_reload and not reload else ""
-    activate.announce_web(setup.planned, setup.conf_option, wait=reload)
-    _print_next_steps(setup, target, step, example=example)
+    _print_advice(
+        setup, target, step, is_new=example or not was_running, example=example, reload=reload
+    )
     return result
+
+
+def _print_advice(
+    setup: HostSetup, target: KeyTarget, step: str, *, is_new: bool, example: bool, reload: bool
+) -> None:
+    """Print what to do next. Most of the advice would be wrong for a host that already works."""
+    if step and not is_new:
+        print(f"Next, {activate.UPDATE_OWN_PROGRAMS}. Your programs keep running.")
+    activate.announce_web(setup.planned, setup.conf_option, wait=reload)
+    if is_new:
+        _print_next_steps(setup, target, step, example=example)
 
 
 def _plan(
@@ -352,8 +365,6 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
             f"Before hosts on other machines can join, correct address_list in {setup.block_file}."
         )
     invite = f"supvisors cluster invite{setup.conf_option}"
-    if step and not example and activate.is_agent_running(setup.file):
-        step = f"{activate.UPDATE_OWN_PROGRAMS}. Your programs keep running."
     if step:
         print(f"Next, {step}")
     print(f"{'Then' if step else 'Next'}, add each further host. With only two, a network failure")

@@ -56,7 +56,7 @@ def why(
     with --json, as a separate object.
 
     One table has a line for each host that has the program. LAST EXIT and RAN FOR describe the last
-    run that ended there. RESTARTS counts Supervisor's automatic restarts.
+    run that ended there. RESTARTS counts the restarts by autorestart and by health checks.
     """
     if brief:
         _why_briefly(name, as_json, conf)
@@ -139,7 +139,7 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
         yield "wanted", f"{_INTENT_TEXTS.get(found['wanted'], found['wanted'])}{by}"
-    if scale := found.get("scale"):
+    if (scale := found.get("scale")) and scale["count"] < scale["numprocs"]:
         yield "count", f"{scale['program']} is scaled to {scale['count']} of {scale['numprocs']}"
     if found["arguments"]:
         yield "args", found["arguments"]

@@ -143,7 +143,8 @@ def reload_and_wait(
                 if state in ("OPERATION", "CONCILIATION") and is_ready(status):
                     return status
                 reason = "; ".join([f"its state is {state}", *status["warnings"]])
-            show([f"waiting for Supvisors ({reason})"])
+            # The hints are for faults, and belong only in the error below.
+            show([f"waiting for Supvisors ({reason.partition('. Hint: ')[0]})"])
             if time.monotonic() > deadline_s:
                 raise CommandError(
                     f"supervisord was reloaded, but Supvisors is not ready after "

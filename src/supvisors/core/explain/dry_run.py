@@ -170,8 +170,8 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
     before = cluster.host(host)
     simulation.hosts[host] = Host(HostState.LOST, before.incarnation, node=before.node)
     delays = [
-        f"{slot.namespec}: a failover would wait until its lease has expired, because self_fence "
-        f"is {run.self_fence_s} s"
+        f"{slot.namespec}: a failover would wait until this copy has certainly stopped, because "
+        f"self_fence is {run.self_fence_s} s"
         for slot in simulation.managed_slots()
         for run in slot.live_runs
         if run.self_fence_s and run.address == host and not slot.replica

@@ -298,7 +298,7 @@ class RunControl:
     def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
         self.detect_shutdown()
         is_due = self.tracker.awaits_restart(hooks.namespec)
-        hooks.causes.is_deferred_restart = is_due and command is not None
+        hooks.causes.is_counted_restart = is_due and command is not None
         if command is not None:
             return self.tracker.start_by_command(hooks.namespec, command)
         return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
@@ -442,6 +442,7 @@ class RunControl:
             del self._unhealthy[hooks]
             namespec = hooks.namespec
             if self.tracker.is_health_restarting(namespec) and self.tracker.respawn(namespec):
+                hooks.causes.is_counted_restart = True
                 with hooks.causes.attributed_to(f"restarted because {hooks.causes.cause}"):
                     hooks.process.spawn()
             self._check_gone(namespec)

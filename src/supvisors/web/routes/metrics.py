@@ -76,7 +76,7 @@ METRICS: Final = {
     "process_up": ("application process", "1 if the process is RUNNING on this host, otherwise 0."),
     "process_restarts_total": (
         "application process",
-        "Automatic restarts by supervisord since the process was last started on this host.",
+        "Restarts by autorestart and health checks since the last start on this host.",
     ),
     "process_last_exit_code": (
         "application process",
