@@ -273,8 +273,8 @@ def test_a_narrow_terminal_wraps_names_without_truncating() -> None:
 
 def test_a_running_host_is_not_shown_as_absent() -> None:
     alpha, beta = shown(changed(absent=["alpha", "beta"]))[3:5]
-    assert "absent" not in alpha
-    assert "absent" in beta
+    assert "switched off" not in alpha
+    assert "switched off" in beta
 
 
 def with_health(**states: str) -> Any:
