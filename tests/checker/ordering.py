@@ -188,11 +188,15 @@ def _in_progress(
 
 
 def _is_retried(runs: list[Run], found: list[Cause]) -> bool:
-    """Return whether a slot has had a back-off in this application start.
+    """Return whether a slot has had a back-off in this application start, or has tried every host.
 
     It has then failed, and its further attempts delay no program that it does not block.
     """
     since_s = max((cause.at_s for cause in found), default=NEVER)
+    failed = (each for each in runs[:-1] if each.ending is Ending.START_FAILED)
+    # The master returns to a host on which the start has failed only after it has tried all others.
+    if any(each.start_s >= since_s and each.host == runs[-1].host for each in failed):
+        return True
     return any(
         previous.has_failed
         and previous.start_s >= since_s
