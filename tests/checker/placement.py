@@ -14,13 +14,25 @@ def check_placement(cluster: Cluster, causes: Causes, report: Report) -> None:
     """Check the host of every start by the master, and that a crash has ended the cluster."""
     for slot, run in agent_starts(cluster):
         if slot.rule.single and not cluster.is_manual(slot, run):
-            _check_home(cluster, slot, run, report)
-            _check_apart(cluster, slot, run, report)
+            if not _repeats_manual_start(cluster, slot, run):
+                _check_home(cluster, slot, run, report)
+                _check_apart(cluster, slot, run, report)
             _check_local(cluster, causes, slot, run, report)
     for slot in cluster.slots:
         if slot.rule.running_failure_strategy is RunningFailureStrategy.SHUTDOWN:
             for run in slot.runs:
                 _check_shutdown(cluster, slot, run, report)
+
+
+def _repeats_manual_start(cluster: Cluster, slot: Slot, run: Run) -> bool:
+    """Return whether a run replaces a manual one on the same host, which no master had recorded.
+
+    The operator has chosen that host, and a manual start ignores the home and `apart`.
+    """
+    earlier = [each for each in slot.runs if each.start_s < run.start_s]
+    if not earlier or earlier[-1].host != run.host or not cluster.is_manual(slot, earlier[-1]):
+        return False
+    return earlier[-1].end_s < cluster.timeline.calm_after(earlier[-1].start_s)
 
 
 def _check_home(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
