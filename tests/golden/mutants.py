@@ -449,6 +449,12 @@ MUTANTS = (
     ),
     Mutant(
         "status",
+        "unreported_manual_start_of_completed_job",
+        " or unreported_start(slot) is not None",
+        "",
+    ),
+    Mutant(
+        "status",
         "start_completed_program",
         "not is_requested and not is_superseded",
         "not is_superseded",

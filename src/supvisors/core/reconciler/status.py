@@ -285,7 +285,9 @@ def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
         return False
     if slot.rule.start_sequence <= 0:
         return is_final(slot, run)
-    is_requested = not slot.rule.wait_exit and not is_final(slot, run)
+    # An init job is repeated only by a restart, or by a manual start whose run may have been lost.
+    is_repeatable = not slot.rule.wait_exit or unreported_start(slot) is not None
+    is_requested = is_repeatable and not is_final(slot, run)
     return not is_requested and not is_superseded(application, slot, run)
 
 
