@@ -444,7 +444,7 @@ MUTANTS = (
     Mutant(
         "status",
         "start_only_missing",
-        "not slot.rule.wait_exit and not is_final(slot, run)",
+        "is_repeatable and not is_final(slot, run)",
         "not is_final(slot, run)",
     ),
     Mutant(

@@ -74,7 +74,7 @@ def test_three_related_events_violate_no_property(events: tuple[str, ...]) -> No
         (
             "job once",
             "start",
-            Mutant("status", "", "not slot.rule.wait_exit and not is_final", "not is_final"),
+            Mutant("status", "", "is_repeatable and not is_final", "not is_final"),
         ),
         (
             "convergence",

@@ -111,7 +111,7 @@ def read_the_first_screen(operator: Operator) -> None:
     operator.sees(f"{PROBLEMS} li li", "^shop:db moved to gamma")
     # What did not fail over, and why?
     for name in WEB_SERVERS:
-        operator.sees(f"{PROBLEMS} li li", f"^{name} .*running_failure_strategy.* CONTINUE")
+        operator.sees(f"{PROBLEMS} li li", f"^{name} .*because it has no failover rule")
 
 
 def read_the_map(operator: Operator) -> None:
