@@ -385,7 +385,8 @@ def test_reports_that_the_publisher_has_too_many_connections(
     monkeypatch: pytest.MonkeyPatch, is_let_in_first: bool
 ) -> None:
     """This user holds all connection slots, so their newest connection gets no snapshot."""
-    monkeypatch.setattr(port, "CONNECTIONS_MAX", 3 + is_let_in_first)
+    if not is_let_in_first:  # otherwise the command and its diagnosis would compete for one slot
+        monkeypatch.setattr(port, "CONNECTIONS_MAX", 3)
     monkeypatch.setattr("supvisors.publisher.publisher.Publisher._send_snapshot", lambda *_: None)
     with publisher_harness() as it, socket.create_server((HOST, 0)) as proxy:
         for _ in range(3):
