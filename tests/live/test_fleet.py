@@ -189,7 +189,9 @@ def a_member_cannot_update_other_hosts(hosts: Cluster) -> None:
     output = run_command(hosts, fleet.update, "beta", yes=True)
     assert output.startswith("beta:\n  no group to update\n")
     assert "nothing was updated due to errors on alpha, gamma" in output
-    assert "it accepts commands only from the directors (alpha)" in output
+    # In a mesh the other hosts reject the request. Otherwise beta cannot even send it to them.
+    is_mesh = "cluster = mesh" in hosts.options
+    assert ("only from the directors" if is_mesh else "beta is not allowed to send") in output
 
 
 def the_agent_is_not_updated(hosts: Cluster) -> None:
