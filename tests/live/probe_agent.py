@@ -123,7 +123,9 @@ class Probe:
             match command:
                 case {"order": "stop reading"}:
                     stream.pause_reading()
+                    stream.resume_reading = lambda: None  # the link calls it after each backlog
                 case {"order": "read again"}:
+                    vars(stream).pop("resume_reading", None)
                     stream.resume_reading()
                 case {"instructions": instructions}:
                     self._link.instruct(msgspec.convert(instructions, Instructions))
