@@ -115,7 +115,7 @@ _MOVES: Final[Mapping[CauseKind, str]] = {
     CauseKind.DRAIN: "{operator} drained",
 }
 
-#: What each strategy means for a program that has failed, unless it acts on the whole cluster.
+#: The explanation of each strategy for a failed program, unless it acts on the whole cluster.
 _POLICIES: Final[Mapping[RunningFailureStrategy, str]] = {
     RunningFailureStrategy.CONTINUE: "it has no failover rule",
     RunningFailureStrategy.RESTART_PROCESS: "its failover rule does not apply to this failure",
