@@ -343,9 +343,28 @@ async def test_results_are_matched_to_commands_in_any_order(path: str) -> None:
         ]
         commands.send_frames({"type": "done", "id": 999})
         commands.send_frames({"type": "done", "id": ids[1]})
-        commands.send_frames({"type": "done", "id": ids[0], "fault": "BAD_NAME", "text": "g:n"})
+        commands.send_frames({"type": "done", "id": ids[0], "fault": "FAILED", "text": "no"})
         assert await second == DoneFrame(ids[1])
-        assert await first == DoneFrame(ids[0], "BAD_NAME", "g:n")
+        assert await first == DoneFrame(ids[0], "FAILED", "no")
+
+
+@pytest.mark.parametrize(
+    ("fault", "sent", "expected"),
+    [
+        ("NO_FILE", "NO_FILE: can't find command 'web'", "can't find command 'web'"),
+        ("ALREADY_STARTED", "ALREADY_STARTED: g:n", "g:n: already started"),
+        ("SHUTDOWN_STATE", "SHUTDOWN_STATE", "SHUTDOWN_STATE"),
+    ],
+)
+@async_test
+async def test_the_text_of_a_fault_does_not_begin_with_its_name(
+    path: str, fault: str, sent: str, expected: str
+) -> None:
+    async with linked(path) as (_, agent, _, commands):
+        start = asyncio.ensure_future(agent.link.do("start", namespec="g:n"))
+        number = (await commands.line())["id"]
+        commands.send_frames({"type": "done", "id": number, "fault": fault, "text": sent})
+        assert await start == DoneFrame(number, fault, expected)
 
 
 @async_test

@@ -62,7 +62,7 @@ def test_a_failed_start_suggests_tail_only_if_it_shows_the_error(
     (command,) = re.findall(r"'supvisors (tail .*?)'", failed.stderr)
     shown = run(*command.split(), "-c", host.conf)
     assert (shown.returncode, shown.stdout) == (0, "out of paper\n"), shown.stderr
-    with pytest.raises(Fault, match=r"NO_FILE.*redirect_stderr") as no_stderr:
+    with pytest.raises(Fault, match="'NO_FILE: shop:merged has redirect_stderr") as no_stderr:
         host.rpc().supvisors.tail_process("shop:merged", "", "stderr", 100)
     assert "stderr_logfile" not in no_stderr.value.faultString
 

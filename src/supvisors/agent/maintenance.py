@@ -58,9 +58,9 @@ class HostMaintenance:
                 )
             return await self._check
         done = await (do(action, digest=argument) if action == "update" else do(action))
-        if done.fault:
-            return msgspec.structs.replace(done, text=done.text.removeprefix(f"{done.fault}: "))
-        return _result(self._reread_result(json.loads(done.result))) if action == "reread" else done
+        if done.fault or action != "reread":
+            return done
+        return _result(self._reread_result(json.loads(done.result)))
 
     def _reread_result(self, read: dict[str, Any]) -> RereadBody:
         """Return the changes that supervisord has found, with notes about manual steps."""

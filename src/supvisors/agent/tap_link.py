@@ -264,7 +264,12 @@ class TapLink:
         if not self._send_command({"do": action, "id": number, **arguments}):
             del self._pending_actions[number]
             raise TapError("not connected to supervisord")
-        return await future
+        done = await future
+        # Supervisor begins the text with the name of the fault, which `done.fault` already gives.
+        text = done.text.removeprefix(f"{done.fault}: ")
+        if text == arguments.get("namespec"):  # for most faults, Supervisor adds nothing else
+            text = f"{text}: {done.fault.replace('_', ' ').lower()}"
+        return msgspec.structs.replace(done, text=text)
 
     def _send_command(self, content: dict[str, object]) -> bool:
         if self._commands is None or self._commands.is_closing():

@@ -157,7 +157,7 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
     os.kill(hosts.by_name["beta"].pid, signal.SIGUSR2)
     top.wait("^— (the log was rotated|switched to another log.*) —\nafter")
     log.unlink()
-    top.wait("^after\n— NO_FILE")
+    top.wait("^after\n— /", "deleted")
     top.press("Tab")
     top.wait("stderr on beta")
 

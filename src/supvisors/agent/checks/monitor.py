@@ -508,7 +508,7 @@ class Monitor:
             argument = f"{channel} {LOG_PIECE_BYTES} {offset} {file_id}"
             done = await self._request("tail", argument=argument)
             if done.fault:
-                problems[channel] = _log_problem(channel, done.text.removeprefix(f"{done.fault}: "))
+                problems[channel] = _log_problem(channel, done.text)
                 continue
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
             searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
