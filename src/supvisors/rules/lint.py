@@ -31,8 +31,8 @@ def lint_rules(
     diagnostics = Diagnostics(rules.file)
     unmanaged = [group for group in processes if rules.application_of(group) is None]
     for managed in rules.declared:
-        groups = [group for group in processes if rules.application_of(group) is managed]
-        if not groups:
+        names = _process_names(rules, managed, processes)
+        if names is None:
             problem = "this host's Supervisor configuration has no group or program with this name"
             if managed.is_pattern:
                 problem = "no group on this host matches this rule and has no more specific one"
@@ -41,7 +41,6 @@ def lint_rules(
                 hint = name_hint(managed.name, unmanaged, "groups without a rule")
             diagnostics.add_warning(managed.line, managed.path, problem, hint + _ELSEWHERE)
             continue
-        names = list(dict.fromkeys(name for group in groups for name in processes[group]))
         _check_programs(managed, names, diagnostics)
         if not managed.rule.failover:
             _check_start_sequences(managed, names, diagnostics)
@@ -60,14 +59,24 @@ def unmatched_programs(
     """
     diagnostics = Diagnostics(rules.file)
     for managed in rules.declared:
-        groups = [group for group in processes if rules.application_of(group) is managed]
-        names = list(dict.fromkeys(name for group in groups for name in processes[group]))
-        for program in managed.programs if groups else ():
+        names = _process_names(rules, managed, processes)
+        if names is None:
+            continue
+        for program in managed.programs:
             if not any(map(program.matches, names)):
                 problem = f"no process of the group {managed.name} on any host matches this rule"
                 hint = f"{_program_hint(program.text, names)}. Ignore this if the program is new"
                 diagnostics.add_warning(program.line, program.path, problem, hint)
     return in_file_order(diagnostics.warnings)
+
+
+def _process_names(
+    rules: ClusterRules, managed: ManagedApplication, processes: Mapping[str, Sequence[str]]
+) -> list[str] | None:
+    """Return the distinct process names of an application, or None if it matches no group."""
+    groups = [group for group in processes if rules.application_of(group) is managed]
+    names = dict.fromkeys(name for group in groups for name in processes[group])
+    return list(names) if groups else None
 
 
 def _program_hint(text: str, names: Sequence[str]) -> str:

@@ -43,6 +43,7 @@ from supvisors.plugin.config_hook import (
     temporary_directory,
     working_directory,
 )
+from supvisors.plugin.log_reading import can_be_read_back
 from supvisors.runtime import pid_table_files
 from supvisors.runtime.instance import Instance, configured
 
@@ -211,8 +212,7 @@ def _is_log_file(option: object) -> bool:
     """Return whether Supervisor's value of a `…_logfile` option can be a regular file."""
     if not isinstance(option, str):
         return option is not None  # AUTO
-    is_descriptor = option.startswith(("/dev/std", "/dev/fd/", "/proc/"))
-    return not is_descriptor and (os.path.isfile(option) or not os.path.exists(option))
+    return can_be_read_back(option) and (os.path.isfile(option) or not os.path.exists(option))
 
 
 class _SingleSectionParser:

@@ -16,6 +16,7 @@ from supervisor.states import ProcessStates
 from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.config_hook import index_of, section_of
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.log_reading import can_be_read_back
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
@@ -30,9 +31,6 @@ from supvisors.plugin.wake import Wakeups
 from supvisors.runtime.run_json import report_to_json
 
 Listener = Callable[[Any], None]
-
-#: Prefixes of the log paths that cannot be read back, such as /dev/stdout.
-_NOT_FILES = ("/dev/std", "/dev/null", "/dev/fd/", "/proc/")
 
 
 class Tap:
@@ -271,7 +269,7 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "timing": [int(config.startsecs), int(config.startretries), int(config.stopwaitsecs)],
         "index": index_of(config),
         "program": section_of(config).partition(":")[2].strip(),
-        "has_log": any(not log.path.startswith(_NOT_FILES) for log in hooks.logs.values()),
+        "has_log": any(can_be_read_back(log.path) for log in hooks.logs.values()),
     }
 
 
