@@ -12,7 +12,7 @@ from itertools import pairwise
 from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 from tests.checker.causes import Causes, stops_application
 from tests.checker.convergence import is_held_up
-from tests.checker.failures import RESTARTING, conciliations
+from tests.checker.failures import RESTARTING, conciliations, may_be_given_up
 from tests.checker.health import HEALTH_RESTART_WINDOW_S
 from tests.checker.history import Ending, FaultKind, Origin, Run
 from tests.checker.report import Exemption, Property, Report, Violation
@@ -100,7 +100,7 @@ def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
             return False
         if stops_application(slot) and run.has_failed and slot.ready_s(run) > run.end_s:
             return False
-    return not cluster.may_be_given_up(slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
+    return not may_be_given_up(cluster, slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
 
 
 def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:

@@ -14,6 +14,7 @@ from tests.checker.failures import (
     Failure,
     cleared_s,
     conciliations,
+    may_be_given_up,
     may_restart,
     must_restart,
     updates_s,
@@ -141,7 +142,7 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
         case Ending.COMPLETED:
             return False
         case Ending.CRASHED if slot.rule.wait_exit:
-            is_final = stops_application(slot) or cluster.may_be_given_up(slot, cluster.now_s)
+            is_final = stops_application(slot) or may_be_given_up(cluster, slot, cluster.now_s)
             is_requested = any(write.source for write in slot.stopped.clears)
             is_sick = cluster.sick_hosts(slot, cluster.now_s)
             return is_restarting and not (is_final or is_requested or is_sick)
@@ -237,7 +238,7 @@ def _check_application_strategy(
         is_due = cleared_s(cluster, failure) == NEVER
     else:
         is_due = failure.strategy is RunningFailureStrategy.RESTART_APPLICATION
-        is_due = is_due and not (slot.rule.wait_exit or cluster.may_be_given_up(slot, run.end_s))
+        is_due = is_due and not (slot.rule.wait_exit or may_be_given_up(cluster, slot, run.end_s))
         is_due = is_due and run.end_s + slot.longest_pause_s(run.end_s) < cluster.now_s
         if slot.rule.apart and not slot.alive(cluster.now_s):  # it waits without a restart
             is_due = is_due and bool(cluster.fitting_hosts(slot, cluster.now_s))

@@ -60,9 +60,7 @@ def _events(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
             yield Failure(slot, run, min(run.stopping_s, run.end_s), is_loss=True)
         if run.ending is Ending.CRASHED:
             yield Failure(slot, run, run.end_s, is_loss=False)
-        if run.ending is Ending.STOPPED_BY_AGENT and ConciliationStrategy.RUNNING_FAILURE in (
-            conciliations(cluster, slot, run)
-        ):
+        if _is_treated_as_crash(cluster, slot, run):
             yield Failure(slot, run, run.stopping_s, is_loss=False)
         if run.ending is Ending.FENCED:
             yield Failure(slot, run, run.stopping_s, is_loss=True)
@@ -128,6 +126,28 @@ def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStr
     }
     strategies.add(cluster.configuration.conciliation or ConciliationStrategy.USER)
     return strategies - {ConciliationStrategy.USER}
+
+
+def may_be_given_up(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+    """Return whether a slot has a `restart_limit`, and has failed more often than that."""
+    limit = slot.rule.restart_limit
+    if limit is None:
+        return False
+    # Both copies are stopped, but a conflict is one failure, so only the later copy counts.
+    conflict_count = sum(
+        run.end_s <= at_s
+        and _is_treated_as_crash(cluster, slot, run)
+        and any(other.start_s < run.start_s for other in slot.duplicates(run))
+        for run in slot.runs
+    )
+    return slot.failure_count(at_s) + conflict_count > limit
+
+
+def _is_treated_as_crash(cluster: Cluster, slot: Slot, run: Run) -> bool:
+    """Return whether the strategy RUNNING_FAILURE may have stopped a run as a duplicate."""
+    return run.ending is Ending.STOPPED_BY_AGENT and (
+        ConciliationStrategy.RUNNING_FAILURE in conciliations(cluster, slot, run)
+    )
 
 
 def cleared_s(cluster: Cluster, failure: Failure) -> float:

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from supvisors.domain.model import (
-    ConciliationStrategy,
     Distribution,
     ProcessRule,
     RunningFailureStrategy,
@@ -201,20 +200,6 @@ class Cluster:
             for host in each.hosts
             if host in slot.hosts or any(run.host == host for run in slot.alive(at_s))
         }
-
-    def may_be_given_up(self, slot: Slot, at_s: float) -> bool:
-        """Return whether a slot has a `restart_limit`, and has failed more often than that."""
-        limit = slot.rule.restart_limit
-        count = slot.failure_count(at_s)
-        if self.configuration.conciliation is ConciliationStrategy.RUNNING_FAILURE:
-            # That strategy treats each conflict as a crash.
-            count += sum(
-                run.ending is Ending.STOPPED_BY_AGENT
-                and run.end_s <= at_s
-                and any(other.start_s < run.start_s for other in slot.duplicates(run))
-                for run in slot.runs
-            )
-        return limit is not None and count > limit
 
     def last_runs(self, slot: Slot, at_s: float) -> list[Run]:
         """Return the copies that ended last, of which any may have been the master's."""
