@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import socket
+import threading
+import time
 from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing, contextmanager
 
-from supvisors.system.receive_guard import InputLimit, ReceiveGuard, count_delivered
+from supvisors.system.receive_guard import (
+    InputLimit,
+    ReceiveGuard,
+    count_delivered,
+    reserve_timer_signal,
+)
 
 
 @contextmanager
@@ -63,3 +72,35 @@ def test_a_silent_connection_is_closed_first_when_there_are_too_many() -> None:
         assert silent[0].recv(1) == b""
         transfer(*active, 1)
         assert "too many" in guard.warnings()[0].title
+
+
+def cpu_s_until_disconnection() -> float:
+    """Exceed a limit after a slow scan, and keep the main thread busy without using memory."""
+    reserve_timer_signal()
+    scanned = threading.Event()
+    with socket.create_server(("127.0.0.1", 0)) as server, connection(server) as ends:
+        own = server.getsockname()[1]
+
+        def classify(_host: str, port: int, _remote_port: int) -> InputLimit | None:
+            if port != own:
+                return None
+            end_s = time.thread_time() + 0.02  # as for a thousand sockets
+            while time.thread_time() < end_s:
+                pass
+            scanned.set()
+            return InputLimit("the port", 5000)
+
+        with closing(ReceiveGuard(classify)) as guard:
+            guard.start(print)
+            assert scanned.wait(60)
+            began_s = time.process_time()
+            transfer(*ends, 8000)
+            while not guard.warnings() and time.process_time() < began_s + 5:
+                pass
+            return time.process_time() - began_s
+
+
+def test_a_flood_that_uses_only_cpu_time_is_disconnected_although_scans_are_slow() -> None:
+    # The guard's timer and signal apply to the whole process.
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        assert pool.submit(cpu_s_until_disconnection).result() < 3

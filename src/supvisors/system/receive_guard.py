@@ -49,9 +49,11 @@ _CHECK_CPU_S: Final = 0.008
 _SCAN_GROWTH_BYTES: Final = 2 * _MIB
 #: With thousands of sockets a scan is slow, so it needs this much growth per second that it takes.
 _SCAN_GROWTH_BYTES_PER_S: Final = 200 * _MIB
-#: Without growth, scans use this share of the elapsed time.
+#: Without growth, scans use these shares of the elapsed time and of the process's CPU time.
 _SCAN_SHARE: Final = 0.0005
-_SCAN_PAUSE_MAX_S: Final = 30.0
+_SCAN_CPU_SHARE: Final = 0.01
+#: A slower scan counts as this long, so the next one follows within 30 s, or 1.5 s of CPU time.
+_SCAN_COST_MAX_S: Final = 0.015
 #: A part of 35 bytes that arrives alone keeps a receive buffer of 8 KiB alive.
 _AMPLIFICATION_MAX: Final = 256
 #: Bytes that are never delivered: the handshake, and the framing and encryption of each message.
@@ -223,12 +225,12 @@ class ReceiveGuard:
             while not self._is_closed:
                 signal.sigtimedwait([signal.SIGPROF], 1.0)
                 step = max(_SCAN_GROWTH_BYTES, cost_s * _SCAN_GROWTH_BYTES_PER_S)
-                is_due = time.monotonic() > due_s or time.monotonic() < self._alert_until_s
+                is_due = _scan_budget_s() > due_s or time.monotonic() < self._alert_until_s
                 if is_due or abs(self._resident_bytes() - self._size) > step:
                     began_s = time.thread_time()
                     self.scan()
                     cost_s = time.thread_time() - began_s
-                    due_s = time.monotonic() + min(cost_s / _SCAN_SHARE, _SCAN_PAUSE_MAX_S)
+                    due_s = _scan_budget_s() + min(cost_s, _SCAN_COST_MAX_S)
         except Exception as error:  # noqa: BLE001 - the owner decides what follows
             assert self._on_error is not None
             self._on_error(error)
@@ -350,6 +352,15 @@ class ReceiveGuard:
         """Return how much new memory the main thread has touched, from its page faults."""
         fields = os.pread(self._main_stat, 1024, 0).rpartition(b")")[2].split()
         return int(fields[7]) * mmap.PAGESIZE
+
+
+def _scan_budget_s() -> float:
+    """Return a clock that advances by the time that scans may use while memory does not grow.
+
+    CPU time counts because a flood need not use memory. A `send` on a PUB socket processes
+    subscriptions until no more arrive, so it blocks the event loop until the sender is closed.
+    """
+    return time.monotonic() * _SCAN_SHARE + time.process_time() * _SCAN_CPU_SHARE
 
 
 def _charge(connections: list[_Connection], growth: int, explained: int) -> None:
