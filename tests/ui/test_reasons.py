@@ -100,6 +100,9 @@ def test_reason_after_the_loss_of_a_host(tab: Tab, shop: Shop) -> None:
     assert shop.admin.post("processes/tool:idle/start").status == 200
     shop.cluster.kill_host("beta")
     expect_reason(tab, DB, "Moved from beta, which stopped responding")
+    tab.page.set_viewport_size({"width": 1440, "height": 800})
+    cell = tab.row(DB).locator(".col-reason")
+    assert cell.evaluate("(cell) => cell.scrollWidth - cell.clientWidth") == 0
     assert "[details: RESTART_PROCESS]" in why(shop, DB)
 
     for view in ("overview", "application?name=tool", "application?name=tool&section=processes"):
