@@ -80,3 +80,10 @@ def test_replaced_agents_finish_an_acknowledged_restart_only_with_their_saved_st
     outcome = run_world(ReplacementWorld(Topology.MESH, "all", step, mutants.IgnoresItsDisk))
     assert "commands" in outcome.properties, outcome
     assert not run_replacement(Topology.MESH, "all", step).failures
+
+
+def test_new_master_keeps_the_last_states_of_a_host_that_was_lost_before_it_started() -> None:
+    world = undisturbed(Topology.MESH)
+    step = bisect_right(world.step_times_s, world.history.losses[0].at_s)
+    outcome = run_replacement(Topology.MESH, "master", step)
+    assert not outcome.failures, outcome

@@ -221,13 +221,17 @@ class HostLosses:
     def _loss_record(self, peer: Address, wall_ns: int) -> HostLost | None:
         """Return the record that declares a host lost, with the host's last process states.
 
-        If this agent never had those states, return the newest record from a peer, or None.
+        If this agent never had those states, return the newest record from a peer, or None. Such a
+        record is also preferred to states from the disk, because the table has only the live runs.
         """
-        if peer in self._loaded | self._adopted:
-            return self._loss_of(peer, wall_ns)
-        claimants = self._addresses.of(self._claimants[peer] & self._membership.usable)
-        records = [p.claims.lost[peer.name] for p in claimants if peer.name in p.claims.lost]
-        return max(records, key=lambda lost: (lost.beat, lost.at_ns), default=None)
+        own = self._loss_of(peer, wall_ns) if peer in self._loaded | self._adopted else None
+        if own is not None and own.boot:
+            return own
+        claimants = self._claimants.get(peer, NO_ADDRESSES) & self._membership.usable
+        claims = (each.claims.lost.get(peer.name) for each in self._addresses.of(claimants))
+        # A record with another secret describes another run of the host's supervisord.
+        records = [lost for lost in claims if lost and (own is None or lost.witness == own.witness)]
+        return max(records, key=lambda lost: (lost.beat, lost.at_ns), default=own)
 
     # --- hosts that may be alive without an agent ------------------------------------------
 
