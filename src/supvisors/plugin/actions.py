@@ -92,7 +92,9 @@ class SupervisorActions:
         action = self._handlers.get(str(request.get("do")))
         try:
             if action is None:
-                raise RPCError(Faults.UNKNOWN_METHOD, str(request.get("do")))
+                raise RPCError(
+                    Faults.UNKNOWN_METHOD, f"the plugin has no action {request.get('do')}"
+                )
             until_ns = request.get("until_ns")
             if action == self._renew:
                 arguments["until_ns"] = until_ns
