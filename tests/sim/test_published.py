@@ -8,7 +8,7 @@ from typing import Any, Final
 import pytest
 
 from supvisors.core import Core, PeerLimits
-from supvisors.domain.model import ProcessRule
+from supvisors.domain.model import ProcessRule, ProcessState
 from tests.checker.history import Action
 from tests.sim import mutants
 from tests.sim.faults import Fault
@@ -116,3 +116,34 @@ def test_simulator_rejects_a_core_that_withholds_its_statuses() -> None:
     scenario, _ = CASES["a follower restarts"]
     failures = run_world(scenario.world(NeverConfirms)).failures
     assert "invariant/statuses-are-published-in-time" in failures
+
+
+def test_outdated_loss_record_of_a_follower_does_not_replace_newer_states() -> None:
+    """Delta is cut off while omega is lost for the first time, and misses omega's return."""
+    on_omega = ProcessRule(start_sequence=1, addresses=("omega",))
+    world = Scenario(
+        hosts=5,
+        rules={"shop:web": on_omega, "pay:job": on_omega},
+        manual=("pay",),
+        commands=(
+            (75.0, "alpha", Action.STOP, "shop:web"),
+            (77.0, "alpha", Action.START, "pay:job"),
+        ),
+        faults=(
+            Fault(20.0, "cut off", ("omega",), 40.0),
+            Fault(55.0, "cut off", ("delta",), 32.0),
+            Fault(85.0, "lose power", ("omega",), 100.0),
+            *(Fault(86.0, "restart agent", (name,), 2.0) for name in ("alpha", "beta", "gamma")),
+        ),
+    ).world()
+    shown = set()
+
+    def look() -> None:
+        for host in world.hosts.values():
+            for each in host.agent.core.statuses().processes if host.agent else ():
+                shown.add((each.process_name, each.state))
+
+    world.scheduler.schedule(170.0, look)
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+    assert shown == {("web", ProcessState.STOPPED), ("job", ProcessState.FATAL)}

@@ -11,6 +11,7 @@ host's snapshot is loaded again, it replaces all assumed states.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from functools import reduce
 from operator import or_
 from typing import Final
@@ -221,17 +222,33 @@ class HostLosses:
     def _loss_record(self, peer: Address, wall_ns: int) -> HostLost | None:
         """Return the record that declares a host lost, with the host's last process states.
 
-        If this agent never had those states, return the newest record from a peer, or None. Such a
-        record is also preferred to states from the disk, because the table has only the live runs.
+        If this agent never had those states, return the newest record from a peer, or None.
         """
-        own = self._loss_of(peer, wall_ns) if peer in self._loaded | self._adopted else None
-        if own is not None and own.boot:
-            return own
         claimants = self._claimants.get(peer, NO_ADDRESSES) & self._membership.usable
         claims = (each.claims.lost.get(peer.name) for each in self._addresses.of(claimants))
-        # A record with another secret describes another run of the host's supervisord.
-        records = [lost for lost in claims if lost and (own is None or lost.witness == own.witness)]
-        return max(records, key=lambda lost: (lost.beat, lost.at_ns), default=own)
+        newest = max(filter(None, claims), key=lambda lost: (lost.beat, lost.at_ns), default=None)
+        if peer not in self._loaded | self._adopted:
+            return newest
+        own = self._loss_of(peer, wall_ns)
+        is_from_disk = not own.boot
+        if is_from_disk and newest is not None and newest.witness == own.witness:
+            return self._completed(own, newest)
+        return own
+
+    def _completed(self, own: HostLost, reported: HostLost) -> HostLost:
+        """Return a record from the table, which has only live runs, with a peer's other states.
+
+        The peer's record may be older, so only the table decides which managed programs were alive.
+        """
+        known = {info.namespec for info in own.processes}
+        is_managed = self._processes.rules.is_managed
+        added = (
+            info
+            for info in reported.processes
+            if info.namespec not in known
+            and not (info.state in PRESENT_STATES and (reported.left or is_managed(info.group)))
+        )
+        return replace(own, processes=(*own.processes, *added))
 
     # --- hosts that may be alive without an agent ------------------------------------------
 
