@@ -303,7 +303,10 @@ class World:
                     if other.namespec not in self.named:
                         raise ViolationError(f"order: {slot.namespec} stops too early")
                 elif cause.at_a_time and is_reporting and run.phase is Phase.STARTING:
-                    raise ViolationError("order: a rolling restart has two replicas down")
+                    # Retries never end, so a replica that has failed by itself delays nothing.
+                    assigned = other.run
+                    if assigned is None or not assigned.is_retry or assigned.cause == cause:
+                        raise ViolationError("order: a rolling restart has two replicas down")
 
     def check_settled(self) -> None:
         """Check a state in which nothing changes any more."""
