@@ -8,9 +8,11 @@ from typing import Final
 import pytest
 
 from supvisors.core import PeerLimits
-from supvisors.core.protocol.inputs import Input, MasterRequest
-from supvisors.core.protocol.messages import Request, RequestAction
+from supvisors.core.cluster.identity import NameHolders
+from supvisors.core.protocol.inputs import Input, MasterRequest, NameMessageReceived
+from supvisors.core.protocol.messages import NameClaim, Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, Output
+from supvisors.core.protocol.records import Machine
 from supvisors.domain.model import (
     AddressState,
     ApplicationRule,
@@ -244,18 +246,41 @@ def test_a_host_that_boots_with_a_new_ip_address_rejoins_by_itself(
     assert agent_of(cluster.hosts["beta"]).view.warnings == ()
 
 
-@LONG
-@pytest.mark.parametrize("topology", [MESH, NATS])
-def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(topology: Topology) -> None:
+@pytest.mark.parametrize("pause_s", [0.0, 0.7, 2.5, 4.0, 6.0, 20.0])
+@pytest.mark.parametrize("topology", [MESH, STAR, NATS])
+def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(
+    topology: Topology, pause_s: float
+) -> None:
     cluster = Cluster(topology, "gamma")
-    for number, name in enumerate(DIRECTORS):
-        host = cluster.hosts[name]
+    hosts = [cluster.hosts[name] for name in DIRECTORS]
+    for host in hosts:
         host.lose_power()
+    for number, host in enumerate(hosts):
+        cluster.wait(pause_s)
         host.ip = f"10.0.1.{number}"
         host.hardware = f"aa:0{number}"
         host.start_supervisord()
-    cluster.wait(40.0)
+    cluster.wait(25.0)
     assert runs_db(cluster.original)
+    assert not any(agent_of(host).core.own_name.is_suspended for host in hosts)
+
+
+def test_suspended_director_grants_no_name_whose_holder_sends_heartbeats(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A firewall blocks the liveness probes, so the heartbeats are the only sign of life."""
+    cluster = Cluster(NATS, "gamma")
+    clone = cluster.clone()
+    cluster.wait(10.0)
+    monkeypatch.setattr(NameHolders, "handle_probe_response", lambda _self, _name: None)
+    agent = agent_of(clone.host)
+    core = agent.core
+    other = Machine("another run", "10.0.0.98", 65001, "aa:98")
+    for _ in range(20):
+        agent.handle_input(NameMessageReceived("beta", NameClaim(other)))
+        cluster.wait(1.0)
+        assert core.own_name.is_suspended
+        assert not core.own_name.admits("beta", other)
 
 
 def test_clone_of_a_fenced_host_does_not_lead_without_a_table() -> None:

@@ -81,7 +81,7 @@ class NameGuard(Protocol):
     def is_suspended(self) -> bool:
         """Whether another machine is using this host's name.
 
-        The bus then drops all messages except the directors' decisions about that name.
+        The bus then delivers only claims to host names, including heartbeats, and the decisions.
         """
 
     def admits(self, name: str, machine: Machine, /) -> bool:

@@ -208,7 +208,7 @@ class BusSession:
             local_ms: the POSIX time of its arrival.
         """
         self._version_errors.pop(peer, None)
-        if self._names.is_suspended and not isinstance(envelope, DecisionEnvelope):
+        if self._names.is_suspended and not _is_about_a_name(envelope):
             self.drop(peer, SUSPENDED)
         elif not _is_plausible(envelope, local_ms * 1_000_000):
             self.drop(peer, "a counter or timestamp is too far in the future")
@@ -328,10 +328,11 @@ class BusSession:
         inbox = self._inboxes[peer]
         match envelope:
             case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
-                if heartbeat.machine is not None and not self._names.admits(
-                    peer, heartbeat.machine
+                machine = heartbeat.machine
+                if machine is not None and (
+                    self._names.is_suspended or not self._names.admits(peer, machine)
                 ):
-                    return [NameMessageReceived(peer, NameClaim(heartbeat.machine))]
+                    return [NameMessageReceived(peer, NameClaim(machine))]
                 return inbox.handle_heartbeat(boot, seq, sent_ms, heartbeat, local_ms)
             case TablePart():
                 return self.handle_table_part(peer, envelope, local_ms)
@@ -489,6 +490,13 @@ class BusSession:
     def is_disconnected(self, peer: str) -> bool:
         """Return whether messages from `peer` are being dropped because it was disconnected."""
         return peer in self._disconnected
+
+
+def _is_about_a_name(envelope: Envelope) -> bool:
+    """Return whether a message claims a host name, as a heartbeat does, or decides on a claim."""
+    if isinstance(envelope, HeartbeatEnvelope):
+        return envelope.heartbeat.machine is not None
+    return isinstance(envelope, ClaimEnvelope | DecisionEnvelope)
 
 
 def _may_report(address: str, record: StreamRecord) -> bool:

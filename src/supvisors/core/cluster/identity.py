@@ -129,6 +129,8 @@ class NameHolders:
             known.is_duplicate |= claim.is_duplicate
             if len(claims) > CLAIMS_MAX:
                 del claims[min(claims, key=lambda run: claims[run].received_s)]
+        elif holder is not None:  # a suspended agent receives the holder's heartbeats in this form
+            self._responded_s[address.name] = self._clock.now
         decision = self._decide(address, holder, machine)
         # A suspended agent does not learn of promotions, so it may be unable to ask the master.
         record = self._record(address.name)
@@ -333,7 +335,7 @@ class OwnName:
     def is_suspended(self) -> bool:
         """Whether this agent is excluded because its host name belongs to another machine.
 
-        A suspended agent exchanges only requests for the name and their responses.
+        A suspended agent sends only requests for its name, and responds to nothing.
         """
         return self.objection is not None
 
@@ -361,8 +363,10 @@ class OwnName:
             if self._directors.includes(peer.name):
                 self._handle_response(peer.name, message)
         elif not self._directors.is_member:
+            # A suspended director checks the claims too. Otherwise, directors that have all moved
+            # would begin that check only as they resume, and would suspend each other in turn.
             response = self._holders.handle_claim(peer, message)
-            if self._directors.includes(self._local.name):
+            if self._directors.includes(self._local.name) and not self.is_suspended:
                 self._outbox.emit(SendNameMessage(peer.name, response))
 
     def tick(self, machine: Machine | None) -> None:
