@@ -265,6 +265,27 @@ def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(
     assert not any(agent_of(host).core.own_name.is_suspended for host in hosts)
 
 
+@pytest.mark.parametrize("topology", [MESH, NATS])
+def test_directors_move_one_by_one_to_clones_that_are_already_running(topology: Topology) -> None:
+    cluster = Cluster(topology, "gamma")
+    clones = {name: cluster.clones.boot(name) for name in DIRECTORS}
+    for number, clone in enumerate(clones.values()):
+        clone.may_join = True
+        clone.host.ip = f"10.0.1.{number}"
+        clone.host.hardware = f"aa:0{number}"
+    cluster.wait(10.0)
+    current = {name: cluster.hosts[name] for name in DIRECTORS}
+    for name, clone in clones.items():
+        current.pop(name).lose_power()
+        cluster.wait(15.0)
+        request = MasterRequest(0, Request("replace_address", (name,)), wait=False)
+        agent_of(next(iter(current.values()))).handle_input(request)
+        current[name] = clone.host
+        cluster.wait(25.0)
+    assert runs_db(current["gamma"])
+    assert all(agent_of(host).core.statuses().master for host in current.values())
+
+
 def test_suspended_director_grants_no_name_whose_holder_sends_heartbeats(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -138,6 +138,18 @@ class NameHolders:
         is_final = self._table.is_writable or (is_released and self._table.is_current)
         return NameResponse(decision, machine, holder, is_final=is_final)
 
+    def forget_duplicates(self) -> None:
+        """Forget the duplicates of other hosts, because this agent resumes after a suspension.
+
+        It has missed the changes of the table, so an operator may have admitted them since. A
+        machine that is still a duplicate says so in its next claim.
+        """
+        for name, claims in self._claims.items():
+            if name != self._addresses.local.name:
+                self._claims[name] = {
+                    r: each for r, each in claims.items() if not each.is_duplicate
+                }
+
     def handle_probe_response(self, name: str) -> None:
         """Record that the supervisord that owns a host name has responded to a liveness probe."""
         self._responded_s[name] = self._clock.now
@@ -390,6 +402,7 @@ class OwnName:
         self.objection = self._find_objection(self.machine)
         if self.objection is None:
             if before is not None:
+                self._holders.forget_duplicates()
                 self._outbox.note("this machine now holds its host name, and joins the cluster")
             return
         self._is_duplicate |= self.objection.decision == "in_use"
