@@ -108,7 +108,9 @@ def test_cloned_host_takes_the_name_of_a_dead_member_only_after_cluster_replace(
                 hosts.logs,
                 every_s=0.5,
             )
-            hosts.wait_address("beta", "SILENT")
+            # A name can be released only once its host is lost, which is later than SILENT.
+            log = hosts.by_name["alpha"].directory / "agent.log"
+            wait_for(lambda: "host lost address=beta" in log.read_text(), hosts.logs)
             assert db_pid(clone) == 0
             assert streamed_boot(clone) == boot
 
