@@ -465,9 +465,10 @@ class Agent:
         valid_s = settings.tick_period_s + TICK_DELAY_MAX_S
         self._events.availability.tick(wall_ms, round(1000 * valid_s))
         machine = self._machine.describe(settings)
-        self.handle(
-            LocalTick(settings.local.name, wall_ms, wall_ms, self._host_warnings(), machine)
-        )
+        warnings = self._host_warnings()
+        # The core sets its wall clock from this, so the time spent above must not make it lag.
+        wall_ms = time.time_ns() // 1_000_000
+        self.handle(LocalTick(settings.local.name, wall_ms, wall_ms, warnings, machine))
         self._loop.call_later(settings.tick_period_s, self._tick)
 
     def _send_heartbeat(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -98,10 +99,15 @@ class CommandRunner:
         self._waiting: dict[RequestId, tuple[handlers.Deferred[object], Invocation]] = {}
         self._worker = ForkedWorker()
         self._computations: set[asyncio.Task[None]] = set()
+        #: When the latest stop was received, on the monotonic clock.
+        self._stop_received_s = -math.inf
 
     def run(self, call: Invocation) -> None:
         """Start a command. Its reply is sent exactly once, now or later."""
-        self._attempt(call, time.monotonic(), time.time_ns())
+        received_s = time.monotonic()
+        if (spec := SPECS.get(call.method)) is not None and spec.is_stop:
+            self._stop_received_s = received_s
+        self._attempt(call, received_s, time.time_ns())
 
     def _attempt(self, call: Invocation, received_s: float, received_ns: int) -> None:
         call = replace(call, repeat=partial(self._repeat, call, received_s, received_ns))
@@ -142,8 +148,11 @@ class CommandRunner:
         deadline_s = received_s + (MASTER_WAIT_S if waits else MASTER_SHORT_WAIT_S)
 
         def attempt() -> None:
-            # A start that has waited must not override a stop that was given meanwhile.
-            is_obsolete = not spec.is_stop and _last_stop_ns(self._context()) > received_ns
+            # A start that has waited must not override a stop that was given meanwhile. The
+            # timestamp of a stop is only as exact as the clocks, so local stops do not rely on it.
+            is_obsolete = not spec.is_stop and (
+                self._stop_received_s > received_s or _last_stop_ns(self._context()) > received_ns
+            )
             if is_obsolete or time.monotonic() >= deadline_s:
                 give_up()
             else:
