@@ -99,10 +99,12 @@ def concurrently(function: Callable[[T], object], items: Iterable[T]) -> None:
 def checkout_with_libraries() -> bytes:
     """Return a tar archive of src/supvisors and its installed dependencies, except Supervisor."""
     locked = re.findall(r"^([\w-]+)==", (ROOT / "requirements.lock").read_text(), re.M)
+    # With Supervisor 4.2, sys.path also has the copies of libraries that setuptools contains.
+    installed = sysconfig.get_path("purelib")
     entries = {
         file.parts[0]
         for name in {*locked, "supvisors-ng"} - {"supervisor"}
-        for library in importlib.metadata.distributions(name=name)
+        for library in importlib.metadata.distributions(name=name, path=[installed])
         for file in library.files or ()
         if file.parts[0] not in ("..", "__pycache__")
     }
@@ -110,7 +112,7 @@ def checkout_with_libraries() -> bytes:
     with tarfile.open(fileobj=archive, mode="w") as tar:
         tar.add(ROOT / "src/supvisors", "supvisors")
         for entry in entries:
-            tar.add(Path(sysconfig.get_path("purelib"), entry), entry)
+            tar.add(Path(installed, entry), entry)
     return archive.getvalue()
 
 
