@@ -120,7 +120,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py tests/fuzz \
 		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
 
-soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (about 40 minutes)
+soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (about two hours)
 	@sh $(SETUP) go
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp

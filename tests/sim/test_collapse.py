@@ -23,6 +23,7 @@ SLOW_BYTE_S = 10.0 / 40 / LIST_BYTES
 
 
 @pytest.mark.long("soak")
+@pytest.mark.timeout(3600)
 def test_start_on_busy_machines_sends_each_snapshot_at_most_three_times() -> None:
     crowd = Crowd(SIZE)
     crowd.network.byte_s = dict.fromkeys(crowd.names, SLOW_BYTE_S)
@@ -32,6 +33,7 @@ def test_start_on_busy_machines_sends_each_snapshot_at_most_three_times() -> Non
 
 
 @pytest.mark.long("soak")
+@pytest.mark.timeout(3600)
 def test_slow_return_of_three_frozen_agents_loses_no_other_host() -> None:
     crowd = Crowd(SIZE)
     crowd.run_until_all_run(limit_s=10)
