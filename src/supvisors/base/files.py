@@ -82,3 +82,8 @@ def read_whole(path: str, bytes_max: int, writers: Collection[int] | None = None
                 errno.EPERM, "the file is owned or writable by another user", path
             )
         return stream.read(bytes_max)
+
+
+def can_be_read_back(path: str) -> bool:
+    """Return False for a log path such as /dev/stdout. This does not access the file system."""
+    return not path.startswith(("/dev/std", "/dev/null", "/dev/fd/", "/proc/"))

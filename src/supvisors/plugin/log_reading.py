@@ -43,11 +43,6 @@ _DELETED: Final = (
 )
 
 
-def can_be_read_back(path: str) -> bool:
-    """Return False for a log path such as /dev/stdout. This does not access the file system."""
-    return not path.startswith(("/dev/std", "/dev/null", "/dev/fd/", "/proc/"))
-
-
 class LogPiece(NamedTuple):
     """A piece of a log that ends on a whole character, and the position after it.
 

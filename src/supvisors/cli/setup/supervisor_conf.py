@@ -26,6 +26,7 @@ from supervisor.options import (
 )
 
 from supvisors.base.expansion import expand, strict_expansion
+from supvisors.base.files import can_be_read_back
 from supvisors.cli.setup.daemon import find_daemon, paths_of
 from supvisors.cli.setup.interpreter_search import Interpreter
 from supvisors.client.supervisord import Server, server_of
@@ -43,7 +44,6 @@ from supvisors.plugin.config_hook import (
     temporary_directory,
     working_directory,
 )
-from supvisors.plugin.log_reading import can_be_read_back
 from supvisors.runtime import pid_table_files
 from supvisors.runtime.instance import Instance, configured
 

@@ -13,10 +13,10 @@ from typing import Any
 from supervisor import events
 from supervisor.states import ProcessStates
 
+from supvisors.base.files import can_be_read_back
 from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.config_hook import index_of, section_of
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.log_reading import can_be_read_back
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
