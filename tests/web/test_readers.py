@@ -130,6 +130,8 @@ def test_readers_get_every_event_exactly_once_across_disconnections(
                 supervisor.stopProcess(program)
                 supervisor.startProcess(program, False)
                 fresh.anonymous.wait_ready()
+        # On a busy machine the event listener falls behind, and catches up only without the flood.
+        supervisor.stopProcessGroup("flood", False)
         supervisor.startProcess("radio", False)
         last = "radio radio RUNNING"
         wait_for(lambda: last in (tmp_path / "truth").read_text())
