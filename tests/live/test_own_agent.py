@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
+from pathlib import Path
 from xmlrpc.client import Fault
 
 import pytest
 
-from tests.cli.harness import check_one_line, run
+from tests.cli import harness
+from tests.cli.harness import check_one_line
 from tests.live.harness import LiveHost, wait_for
 
 AGENT = "supvisors:supvisors"
@@ -17,6 +21,13 @@ def running(host: LiveHost) -> LiveHost:
     host.write("[program:idle]\ncommand = sleep 1000\nstartsecs = 0\n")
     host.start()
     return host
+
+
+def run(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    """Run a command, and remove the progress line that it prints only if the agent is slow."""
+    done = harness.run(*arguments)
+    done.stderr = re.sub(r"\Awaiting for the agent of this host to \w+\n", "", done.stderr)
+    return done
 
 
 def run_command(host: LiveHost, *arguments: str) -> str:
