@@ -142,7 +142,7 @@ class NameHolders:
         """Forget the duplicates of other hosts, because this agent resumes after a suspension.
 
         It has missed the changes of the table, so an operator may have admitted them since. A
-        machine that is still a duplicate says so in its next claim.
+        machine that is still a duplicate reports that in its next claim.
         """
         for name, claims in self._claims.items():
             if name != self._addresses.local.name:
