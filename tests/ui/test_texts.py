@@ -179,6 +179,24 @@ def test_log_viewer_supports_pause_search_and_scrolling_back(
     expect(tab.main).to_contain_text(re.compile(r"12 of 2\d\d lines"))
 
 
+def test_log_viewer_keeps_a_scroll_that_coincides_with_an_update(
+    context: BrowserContext, host: Host
+) -> None:
+    tab, log = tail(context, host)
+    write_log(host, b"".join(b"line %d\n" % n for n in range(200)))
+    last = log.get_by_text("line 199")
+    expect(last).to_be_in_viewport()
+    # The scroll event follows in the next frame, after the click has rendered the viewer again.
+    tab.button("Format JSON").evaluate(
+        """(button) => new Promise((done) => requestAnimationFrame(() => {
+            document.querySelector("[role=log]").scrollBy(0, -100);
+            done(button.click());
+        }))"""
+    )
+    tab.painted()
+    expect(last).not_to_be_in_viewport()
+
+
 def test_log_flood_is_dropped_or_skipped_with_a_note(context: BrowserContext, host: Host) -> None:
     tab, log = tail(context, host)
     with (host.supervisord.directory / "echo.log").open("ab", buffering=0) as file:

@@ -17,6 +17,9 @@ interface ScrollerProps {
   setSelecting: (isSelecting: boolean) => void;
 }
 
+const isAtEnd = ({ scrollTop, scrollHeight, clientHeight }: HTMLElement) =>
+  scrollHeight - scrollTop - clientHeight < 2;
+
 export function Scroller({ label, count, row, isAway, setAway, setSelecting }: ScrollerProps) {
   const box = useRef<HTMLDivElement>(null);
   const rows = useRef<HTMLDivElement>(null);
@@ -30,14 +33,21 @@ export function Scroller({ label, count, row, isAway, setAway, setSelecting }: S
   const start = Math.max(0, first - OVERSCAN_ROWS);
   const end = Math.min(count, first + fitting + OVERSCAN_ROWS);
 
+  const hasLeftEnd = () =>
+    !last.isAway && !!box.current && box.current.scrollTop < last.topPx && !isAtEnd(box.current);
+  // A scroll event comes up to a frame after the scroll, and a render before it must not undo it.
+  const isLeaving = hasLeftEnd();
+
   useLayoutEffect(() => {
+    last.start = start;
+    if (isLeaving && !isAway) return;
     const element = box.current as HTMLElement;
     const top = rows.current?.children[first - start] as HTMLElement | undefined;
     // Setting the position ends a smooth scroll, so do it only if the rows have moved.
     if (!isAway) element.scrollTop = element.scrollHeight;
     else if (top && Math.abs(top.offsetTop + anchor.abovePx - last.topPx) > 1)
       element.scrollTop = top.offsetTop + anchor.abovePx;
-    Object.assign(last, { start, isAway, topPx: isAway ? last.topPx : element.scrollTop });
+    Object.assign(last, { isAway, topPx: isAway ? last.topPx : element.scrollTop });
   });
 
   useEffect(() => {
@@ -58,9 +68,9 @@ export function Scroller({ label, count, row, isAway, setAway, setSelecting }: S
   }, []);
 
   const onScroll = () => {
-    const { scrollTop, scrollHeight, clientHeight } = box.current as HTMLElement;
-    const isAtEnd = scrollHeight - scrollTop - clientHeight < 2;
-    if (!last.isAway && (isAtEnd || scrollTop >= last.topPx)) return;
+    if (!last.isAway && !hasLeftEnd()) return;
+    const element = box.current as HTMLElement;
+    const { scrollTop } = element;
     const shown = [...(rows.current?.children ?? [])] as HTMLElement[];
     const found = shown.findLastIndex(({ offsetTop }) => offsetTop <= scrollTop);
     const top = shown[found];
@@ -73,7 +83,7 @@ export function Scroller({ label, count, row, isAway, setAway, setSelecting }: S
       anchor.abovePx = belowPx % ROW_PX;
     }
     last.topPx = scrollTop;
-    setAway(!isAtEnd);
+    setAway(!isAtEnd(element));
     render();
   };
 
