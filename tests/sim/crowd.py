@@ -15,10 +15,11 @@ from supvisors.core.protocol.outputs import (
     AppendRecord,
     FetchStream,
     Output,
+    Publish,
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.domain.model import AddressState, ProcessInfo, ProcessState
+from supvisors.domain.model import AddressState, AddressStatus, ProcessInfo, ProcessState
 from tests.memory_bus import Network
 from tests.sim.scheduler import Scheduler
 
@@ -33,11 +34,13 @@ class Counts:
     Attributes:
         list_bytes: the total size of the responses that each agent has sent.
         longest: the size of the largest response.
+        silent: the hosts that some agent published as SILENT.
         lost: the hosts that were declared lost.
     """
 
     list_bytes: Counter[str] = field(default_factory=Counter)
     longest: int = 0
+    silent: set[str] = field(default_factory=set)
     lost: set[str] = field(default_factory=set)
 
 
@@ -123,6 +126,8 @@ class CrowdAgent:
                 if isinstance(record, HostLost):
                     self._crowd.counts.lost.add(record.address)
                 self.bus.record(record)
+            case Publish(body=AddressStatus(state=AddressState.SILENT) as status):
+                self._crowd.counts.silent.add(status.address_name)
             case SendTableMessage(address, message):
                 self.bus.send_table(address, message)
             case FetchStream(address, boot, whole, via, had):

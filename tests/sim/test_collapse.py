@@ -22,6 +22,13 @@ LIST_BYTES = 7_500
 SLOW_BYTE_S = 10.0 / 40 / LIST_BYTES
 
 
+def test_start_on_busy_machines_marks_no_host_silent() -> None:
+    crowd = Crowd(30)
+    crowd.network.byte_s = dict.fromkeys(crowd.names, SLOW_BYTE_S)
+    crowd.run_until_all_run(limit_s=15)
+    assert crowd.counts.silent == set()
+
+
 @pytest.mark.long("soak")
 @pytest.mark.timeout(3600)
 def test_start_on_busy_machines_sends_each_snapshot_at_most_three_times() -> None:

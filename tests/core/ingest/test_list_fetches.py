@@ -41,11 +41,11 @@ def asked(it: Stage) -> list[str]:
     return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, it.outputs)))
 
 
-def test_at_most_sixteen_snapshots_are_fetched_at_a_time() -> None:
+def test_at_most_eight_snapshots_are_fetched_at_a_time() -> None:
     it = meeting()
-    assert asked(it) == NAMES[:16]
+    assert asked(it) == NAMES[:8]
     it.handle_input(it.peers[NAMES[3]].fetched())
-    assert asked(it) == NAMES[:17]
+    assert asked(it) == NAMES[:9]
 
 
 def test_members_have_a_higher_fetch_limit_and_do_not_delay_directors() -> None:
@@ -70,13 +70,15 @@ def test_checking_timeout_starts_when_the_snapshot_is_requested() -> None:
         it.handle_input(it.peers[name].fetched())
     it.seconds(4)
     assert {it.state(name) for name in NAMES[FETCHES_MAX:]} == {A.CHECKING}
-    assert not any(fetch for fetch in of(FetchStream, it.outputs) if fetch.address in NAMES[32:])
+    assert not any(fetch for fetch in of(FetchStream, it.outputs) if fetch.address in NAMES[16:])
     assert "SILENT" not in {state for name in NAMES for state in published(it.outputs, name)}
     assert published(it.seconds(1), NAMES[FETCHES_MAX]) == ["SILENT", "CHECKING"]
 
 
 def test_unresponsive_peers_do_not_block_fetches_from_other_peers() -> None:
     it = meeting()
+    it.seconds(10)
+    assert asked(it) == NAMES[: 3 * FETCHES_MAX]
     it.seconds(10)
     assert asked(it) == NAMES
 

@@ -18,7 +18,9 @@ from supvisors.core.clock import Clock
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.state.address import NEVER, Address
 
-FETCHES_MAX: Final = 16
+#: A busy agent must process this many snapshots well within the timeout of one request. Otherwise
+#: it repeats requests whose responses are only queued, and the duplicates make the queue longer.
+FETCHES_MAX: Final = 8
 #: The limit on a director with members. Their snapshots cover no other hosts, and there can be a
 #: thousand of them.
 MEMBER_FETCHES_MAX: Final = 96
