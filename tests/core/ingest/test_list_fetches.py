@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from supvisors.core import Core, CoreOptions
 from supvisors.core.ingest.list_fetches import FETCHES_MAX, MEMBER_FETCHES_MAX
-from supvisors.core.protocol.inputs import NatsLink, Started
+from supvisors.core.protocol.inputs import NatsLink, Started, Wake
 from supvisors.core.protocol.messages import HostLost, HostSets, PeerSets
 from supvisors.core.protocol.outputs import AppendRecord, FetchStream, SendHeartbeat
 from supvisors.core.report import PAGE_HOSTS
@@ -39,6 +39,10 @@ def meeting_in_nats_mode(names: list[str] = NAMES) -> Stage:
 
 def asked(it: Stage) -> list[str]:
     return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, it.outputs)))
+
+
+def has_voted(it: Stage) -> bool:
+    return any(sent.heartbeat.vote for sent in of(SendHeartbeat, it.outputs))
 
 
 def test_at_most_eight_snapshots_are_fetched_at_a_time() -> None:
@@ -81,6 +85,37 @@ def test_unresponsive_peers_do_not_block_fetches_from_other_peers() -> None:
     assert asked(it) == NAMES[: 3 * FETCHES_MAX]
     it.seconds(10)
     assert asked(it) == NAMES
+
+
+def test_unresponsive_peer_does_not_keep_its_slot_for_another_attempt() -> None:
+    """Each heartbeat follows the timeout so closely that no tick sees the peer as SILENT."""
+    it = meeting()
+    it.seconds(4)
+    it.now += 1.0
+    it.handle_input(Wake())
+    for name in NAMES[:FETCHES_MAX]:
+        it.handle_input(it.peers[name].ticked(1))
+    assert asked(it) == NAMES[: 2 * FETCHES_MAX]
+
+
+def test_startup_waits_beyond_its_timeout_for_snapshots_that_are_still_queued() -> None:
+    """A master would otherwise start the programs that already run on those hosts."""
+    it = meeting()
+    for name in NAMES:
+        assert not has_voted(it)
+        it.handle_input(it.peers[name].fetched())
+        if NAMES.index(name) % 2:
+            it.seconds(1)
+    assert has_voted(it)
+
+
+def test_startup_waits_only_once_more_for_a_host_that_never_sends_its_snapshot() -> None:
+    it = stage("beta", "gamma", met=False)
+    it.handle_input(tap(LOCAL).loaded())
+    it.seconds(1)
+    it.handle_input(it.peers["beta"].fetched())
+    it.seconds(20)
+    assert has_voted(it)
 
 
 def test_flood_of_heartbeats_causes_few_snapshot_requests() -> None:

@@ -71,6 +71,12 @@ class ListFetches:
         """Send, queue or repeat the request for a peer's snapshot."""
         now = self._clock.now
         fetch = self._in_flight.get(peer)
+        if fetch is not None and (
+            fetch.incarnation != peer.incarnation or fetch.first_s < peer.liveness.checking_s
+        ):
+            # A new attempt is queued again, so that unresponsive peers cannot keep every slot.
+            del self._in_flight[peer]
+            fetch = None
         if fetch is None and self._has_members and peer in self._membership.directors:
             self._begin(peer)  # a director never waits, because it sends the roster
         elif fetch is None:
@@ -79,8 +85,6 @@ class ListFetches:
             self._membership.await_list(peer, is_asked=False)
             if is_new:  # otherwise the next snapshot or tick frees a slot
                 self._fill()
-        elif fetch.incarnation != peer.incarnation or fetch.first_s < peer.liveness.checking_s:
-            self._begin(peer)
         elif now >= self._repeat_s(fetch) and not self._membership.has_backlog:
             fetch.last_s = now
             self._send(peer)
