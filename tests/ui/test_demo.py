@@ -77,6 +77,8 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         made.find("the cluster is Healthy\n.*all demo steps are done.*start office:printer")
         failed = run("start", "office:printer", "-c", made.find(r" -c (\S+)"))
         assert failed.returncode == 1, failed
+        event_port = int(made.find(r"The event port is (\d+)"))
+        assert f"event_port = {event_port}" in Path(made.find(r" -c (\S+)")).read_text()
         yield made
     finally:
         with suppress(ProcessLookupError):

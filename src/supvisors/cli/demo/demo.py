@@ -148,6 +148,8 @@ async def _tour_in_web_ui(
             "The demo soon kills a host. It describes each step, both here and in the web UI.\n"
             "Click a process name to see where it runs, why, and its output.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
+            "The other commands, such as status and start, need the same option.\n"
+            f"The event port is {first.event_port}.\n"
             "Ctrl-C ends the demo.\n",
             soft_wrap=True,
         )
