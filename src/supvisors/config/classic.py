@@ -155,7 +155,7 @@ class Translation:
             else:
                 problem = (
                     "without TIMEOUT, startup would wait for hosts without a time limit, but it "
-                    "always ends after synchro_timeout"
+                    "waits for missing hosts only until synchro_timeout"
                 )
                 hint = (
                     "Add TIMEOUT, and set quorum to the number of hosts that must be present. If "

@@ -335,7 +335,7 @@ OPTIONS: Final = (
         "synchro_timeout",
         integer_kind(1, 3600, 15),
         15,
-        "Seconds to wait for the other hosts at startup.",
+        "Seconds to wait for the other hosts to connect at startup.",
         "synchro_timeout_s",
     ),
     Option(

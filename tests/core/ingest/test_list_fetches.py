@@ -109,12 +109,35 @@ def test_startup_waits_beyond_its_timeout_for_snapshots_that_are_still_queued() 
     assert has_voted(it)
 
 
-def test_startup_waits_only_once_more_for_a_host_that_never_sends_its_snapshot() -> None:
+def test_checking_host_outside_the_core_is_named_as_the_reason_for_having_no_master() -> None:
+    options = CoreOptions(core=(LOCAL, "beta"))
+    peers = stage("beta", "gamma", met=False).peers
+    it = Stage(Core((LOCAL, *peers), LOCAL, options), peers)
+    it.handle_input(Started())
+    it.handle_input(tap(LOCAL).loaded())
+    it.seconds(1)
+    it.handle_input(peers["beta"].fetched())
+    it.seconds(1)
+    assert "waiting for gamma" in str(it.core.view().warnings)
+
+
+def test_startup_ends_although_a_host_never_sends_its_snapshot() -> None:
     it = stage("beta", "gamma", met=False)
     it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     it.handle_input(it.peers["beta"].fetched())
     it.seconds(20)
+    assert has_voted(it)
+
+
+def test_agent_that_keeps_restarting_delays_startup_only_for_a_limited_time() -> None:
+    it = stage("beta", "gamma", met=False)
+    it.handle_input(tap(LOCAL).loaded())
+    it.seconds(1)
+    it.handle_input(it.peers["beta"].fetched())
+    for life in range(15):
+        it.peers["gamma"].boot = f"life {life}"
+        it.seconds(3)
     assert has_voted(it)
 
 

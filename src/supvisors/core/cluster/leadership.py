@@ -328,9 +328,13 @@ class Leadership:
         Args:
             count: the number of usable voters, including this host if it is one.
         """
-        waited = [a.name for a in self._addresses if a.state not in SETTLED_STATES]
         core = self._directors.core
-        waited = [name for name in waited if not core or name in core]
+        waited = [
+            each.name
+            for each in self._addresses
+            if each.state not in SETTLED_STATES
+            if not core or each.name in core or each.is_followed
+        ]
         if len(waited) > NAMES_MAX:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
         can_recover = count > 0 or self._directors.may_lead(self._local.name)

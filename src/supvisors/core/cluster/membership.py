@@ -41,6 +41,9 @@ GRACE_S_MAX: Final = 60
 #: If more hosts than both of these limits fall silent together, a NATS server has probably failed.
 MASS_COUNT: Final = 5
 MASS_SHARE: Final = 0.02
+#: How much longer startup waits for the snapshots of hosts that have connected. Without them, the
+#: master could start programs that already run on these hosts.
+SNAPSHOTS_WAIT_S: Final = 30.0
 _FOREVER_S: Final = float("inf")
 
 
@@ -79,8 +82,8 @@ class Membership(Reachability):
         fences: the known fence records.
         dropped: the number of dropped messages, by sender.
         dropped_s: when the last message was dropped, by sender.
-        assembled: every peer is usable, silent or isolated, or the wait has timed out and the
-            snapshots that were pending then have arrived or timed out. Once true, it stays true.
+        assembled: every peer is usable, silent or isolated, or the wait has timed out. Once true,
+            it stays true.
         start_s: when this agent started.
         due_s: when `check_timeouts` must be called next, or None.
         list_timeout_s: how long a peer may stay CHECKING after its snapshot was requested.
@@ -386,13 +389,10 @@ class Membership(Reachability):
                 self._check_peer(peer, now)
                 self._review(peer)
         assembled_s = self.start_s + limits.synchro_timeout_s
-        is_over = now >= assembled_s
-        self.assembled = (
-            self.assembled
-            or self._has_met_all()
-            or (is_over and not self._is_checking(assembled_s))
-        )
-        dues = [self._expiries.next_s, None if self.assembled or is_over else assembled_s]
+        if not self.assembled and in_state(AddressState.CHECKING) & self._addresses.others:
+            assembled_s += SNAPSHOTS_WAIT_S
+        self.assembled = self.assembled or now >= assembled_s or self._has_met_all()
+        dues = [self._expiries.next_s, None if self.assembled else assembled_s]
         if self.is_held:
             dues[0] = None if self.is_nats_down else self._held_s
         if self._steady:
@@ -473,15 +473,6 @@ class Membership(Reachability):
         gone = in_state(AddressState.SILENT, AddressState.ISOLATED)
         awaited = self._addresses.others & (self._awaited | in_state(AddressState.CHECKING))
         return self._local.state in SETTLED_STATES and awaited <= self.usable | gone
-
-    def _is_checking(self, before_s: float) -> bool:
-        """Return whether the snapshot of a peer has been awaited since before this time.
-
-        The timeout at startup does not cut such a wait short; see `_has_met_all`. The wait still
-        ends if the peer never responds, because its next attempt begins later.
-        """
-        checking = self._addresses.others & self._addresses.in_state(AddressState.CHECKING)
-        return any(peer.liveness.checking_s < before_s for peer in self._addresses.each(checking))
 
     def _first_heartbeat_due_s(self, peer: Address) -> float:
         """Return when a peer that has sent no heartbeat yet becomes SILENT.
