@@ -1183,9 +1183,15 @@ MUTANTS = (
         "preferred += _places_after_failure(cluster, application, slots)",
         "pass",
     ),
+    Mutant("reconcile", "sick_home_after_back_off", " or is_retried_after_move", ""),
     Mutant(
-        "reconcile", "sick_home_after_back_off", " or _is_retried_in_new_home(outcome.status)", ""
+        "reconcile",
+        "sick_home_after_failed_restart",
+        "any(each.status.cause.kind is CauseKind.HOME_FAILED",
+        "all(each.status.cause.kind is CauseKind.HOME_FAILED",
     ),
+    Mutant("homes", "home_drained_during_back_off", "for each in retries}", "for each in ()}"),
+    Mutant("homes", "home_full_during_back_off", "anywhere.status.deadline_s", "None"),
     # A replaced copy is stopped when its host returns.
     Mutant("reconcile", "replaced_copy_returns", "if works or", "if False and"),
     Mutant(

@@ -303,6 +303,13 @@ SCENARIOS: Final = {
         faults=(Fault(30.0, "cannot start", ("shop:web", "gamma"), 120.0),),
         commands=((100.0, "alpha", Action.STOP, "shop:web"),),
     ),
+    "colocated-service-returns-after-a-drain-during-the-back-off": Scenario(
+        hosts=4,
+        rules={"shop:db": replace(_service("gamma", "beta", "delta"), required=True)},
+        colocated=("shop",),
+        faults=(Fault(30.0, "crashes soon", ("shop:db", "gamma", "beta", "delta"), 150.0),),
+        commands=((168.0, "alpha", Action.DRAIN, "delta"),),
+    ),
     "new-rules-do-not-act-on-an-old-failure": Scenario(
         rules={"shop:db": _pinned("gamma"), "shop:web": _service("beta")},
         faults=(Fault(30.0, "crash", ("gamma", "shop:db")),),

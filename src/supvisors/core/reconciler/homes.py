@@ -193,7 +193,10 @@ def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Ou
         return record.home
     if any(run.phase is Phase.START_FAILED and _is_usable(cluster, run.address) for run in current):
         return record.home
-    starts = _due_starts(outcomes)
+    # A home that has no place for a retry is given up before that retry is due.
+    retries = (each for each in outcomes if each.own_status.reason is Reason.BACK_OFF)
+    starts = {each.slot.namespec: each.own_status.cause for each in retries}
+    starts.update(_due_starts(outcomes))
     slots = [outcome.slot for outcome in outcomes]
     due = [slot for slot in slots if slot.namespec in starts]
     hosts = [n for n in _hosts_at(cluster, application, record.home) if _is_usable(cluster, n)]
@@ -534,8 +537,10 @@ def confine(
         slots = _in_layout(cluster, application, slots, layout)
     departure = _departure(cluster, application, slots)
     result = []
-    for slot in slots:
+    for slot, anywhere in zip(slots, outcomes, strict=True):
         status = own_status(cluster, application, slot)
+        if status.state is State.UNSCHEDULABLE:  # the end of a back-off may move the application
+            status = replace(status, deadline_s=anywhere.status.deadline_s)
         if departure and slot.live_runs and status.state in (State.READY, State.OUTDATED):
             status = departure
         if departure and status is departure and status.reason is Reason.NO_HOST_FITS:

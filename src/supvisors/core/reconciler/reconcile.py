@@ -249,6 +249,8 @@ def _apply_start_order(
         shutting_down=_last_to_stop(outcomes),
         last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
     )
+    # After a move, the later programs were stopped for the next attempt, so they start after it.
+    has_moved = any(each.status.cause.kind is CauseKind.HOME_FAILED for each in outcomes)
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
         outcome = outcomes[index]
         status = (
@@ -259,7 +261,8 @@ def _apply_start_order(
         if status is not None:
             outcome = replace(outcome, status=status)
             result[index] = outcome
-        if outcome.status.state in IN_PROGRESS or _is_retried_in_new_home(outcome.status):
+        is_retried_after_move = has_moved and outcome.status.reason is Reason.RETRYING
+        if outcome.status.state in IN_PROGRESS or is_retried_after_move:
             others.in_progress = others.in_progress or outcome
         elif _blocks_later_programs(outcome):
             others.failed = others.failed or outcome
@@ -281,11 +284,6 @@ def _hold_nodes(
     if any(each.status.state is State.BLOCKED and each.slot.namespec in held for each in result):
         return Occupancy(cluster, slots), outcomes
     return occupancy, result
-
-
-def _is_retried_in_new_home(status: Status) -> bool:
-    # The later programs were stopped for this attempt, so they start after it.
-    return status.reason is Reason.RETRYING and status.cause.kind is CauseKind.HOME_FAILED
 
 
 def _is_stopping(outcome: Outcome) -> bool:
