@@ -709,7 +709,7 @@ MUTANTS = (
         "if is_waiting",
     ),
     Mutant("homes", "colocated_late_host", "in (ready, places)", "in (ready,)"),
-    Mutant("homes", "colocated_start_failed", "run.phase is Phase.START_FAILED and", "False and"),
+    Mutant("homes", "colocated_start_failed", "r.phase is Phase.START_FAILED and", "False and"),
     Mutant("homes", "colocated_new_start", "and run.generation >= latest", ""),
     Mutant(
         "homes", "colocated_job_repeats", '"" if layout is None else record.home', "record.home"
@@ -1187,10 +1187,20 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "sick_home_after_failed_restart",
-        "any(each.status.cause.kind is CauseKind.HOME_FAILED",
-        "all(each.status.cause.kind is CauseKind.HOME_FAILED",
+        "any(status.cause.kind is CauseKind.HOME_FAILED",
+        "all(status.cause.kind is CauseKind.HOME_FAILED",
     ),
-    Mutant("homes", "home_drained_during_back_off", "for each in retries}", "for each in ()}"),
+    Mutant("homes", "home_drained_during_back_off", "for o in retries}", "for o in ()}"),
+    Mutant(
+        "homes",
+        "home_kept_despite_optional_retry",
+        "_due_starts(outcomes) or {",
+        "_due_starts(outcomes) | {",
+    ),
+    Mutant(
+        "homes", "home_full_after_failed_start", "has_failed and not any(", "has_failed or any("
+    ),
+    Mutant("reconcile", "retry_long_after_move", " if each.status.state is not State.READY)", ")"),
     Mutant("homes", "home_full_during_back_off", "anywhere.status.deadline_s", "None"),
     # A replaced copy is stopped when its host returns.
     Mutant("reconcile", "replaced_copy_returns", "if works or", "if False and"),

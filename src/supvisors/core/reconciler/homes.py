@@ -191,14 +191,16 @@ def _kept_home(cluster: Cluster, application: Application, outcomes: Sequence[Ou
         return ""
     if any(outcome.own_status.reason in _AWAITS_HOST for outcome in outcomes):
         return record.home
-    if any(run.phase is Phase.START_FAILED and _is_usable(cluster, run.address) for run in current):
-        return record.home
-    # A home that has no place for a retry is given up before that retry is due.
+    # Unless a start is due, the home must have a place for the programs that are in a back-off.
     retries = (each for each in outcomes if each.own_status.reason is Reason.BACK_OFF)
-    starts = {each.slot.namespec: each.own_status.cause for each in retries}
-    starts.update(_due_starts(outcomes))
+    starts = _due_starts(outcomes) or {o.slot.namespec: o.own_status.cause for o in retries}
     slots = [outcome.slot for outcome in outcomes]
     due = [slot for slot in slots if slot.namespec in starts]
+    has_failed = any(
+        r.phase is Phase.START_FAILED and _is_usable(cluster, r.address) for r in current
+    )
+    if has_failed and not any(is_retried(slot, starts[slot.namespec]) for slot in due):
+        return record.home
     hosts = [n for n in _hosts_at(cluster, application, record.home) if _is_usable(cluster, n)]
     layout = _lay_out(_without(cluster, slots), application, due, starts, hosts)
     return "" if layout is None else record.home

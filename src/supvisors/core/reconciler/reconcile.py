@@ -250,7 +250,8 @@ def _apply_start_order(
         last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
     )
     # After a move, the later programs were stopped for the next attempt, so they start after it.
-    has_moved = any(each.status.cause.kind is CauseKind.HOME_FAILED for each in outcomes)
+    unfinished = (each.status for each in outcomes if each.status.state is not State.READY)
+    is_moving = any(status.cause.kind is CauseKind.HOME_FAILED for status in unfinished)
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
         outcome = outcomes[index]
         status = (
@@ -261,7 +262,7 @@ def _apply_start_order(
         if status is not None:
             outcome = replace(outcome, status=status)
             result[index] = outcome
-        is_retried_after_move = has_moved and outcome.status.reason is Reason.RETRYING
+        is_retried_after_move = is_moving and outcome.status.reason is Reason.RETRYING
         if outcome.status.state in IN_PROGRESS or is_retried_after_move:
             others.in_progress = others.in_progress or outcome
         elif _blocks_later_programs(outcome):
