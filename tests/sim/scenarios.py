@@ -310,6 +310,14 @@ SCENARIOS: Final = {
         faults=(Fault(30.0, "crashes soon", ("shop:db", "gamma", "beta", "delta"), 150.0),),
         commands=((168.0, "alpha", Action.DRAIN, "delta"),),
     ),
+    "drain-reports-a-program-that-a-rolling-restart-cannot-move": Scenario(
+        rules={"shop:db": _service("beta"), "shop:web": _service("gamma", sequence=2)},
+        programs={"shop:db": _SLOW_TO_STOP},
+        commands=(
+            (30.0, "alpha", Action.ROLLING_RESTART, "shop:*"),
+            (32.0, "alpha", Action.DRAIN, "gamma"),
+        ),
+    ),
     "new-rules-do-not-act-on-an-old-failure": Scenario(
         rules={"shop:db": _pinned("gamma"), "shop:web": _service("beta")},
         faults=(Fault(30.0, "crash", ("gamma", "shop:db")),),

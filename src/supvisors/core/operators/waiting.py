@@ -413,9 +413,10 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
         return False
     match status.state:
         case State.READY:
-            return status.reason in (Reason.NONE, Reason.COMPLETED) or not _is_caused_by(
-                wait, outcome
-            )
+            # A pending rolling restart hides the drain as the cause of a program's status.
+            is_left = action == "drain" and _runs_on(outcome, wait.request.names[0])
+            is_concerned = is_left or _is_caused_by(wait, outcome)
+            return status.reason in (Reason.NONE, Reason.COMPLETED) or not is_concerned
         case State.OUTDATED:
             return action not in _REPLACEMENTS and slot.run is not None and slot.is_ready(slot.run)
         case State.STARTING:
