@@ -65,8 +65,9 @@ def test_readme_leads_from_a_checkout_to_a_failover_and_its_events(tmp_path: Pat
         assert example_host(hosts) == "beta"
 
         (program,) = re.findall(r"^```python\n(.*?)^```$", README[EVENTS], re.M | re.S)
-        (command,) = re.findall(r"`(\S+ events\.py)`", README[EVENTS])
+        with_package, with_demo = re.findall(r"`(\S+ events\.py)`", README[EVENTS])
         alpha.write("checkout/events.py", program, user="admin")
-        lines = run_until(alpha, command, "gamma").splitlines()
-        header, body = next(line for line in lines if "gamma" in line).split(" ", 1)
-        assert (header, ast.literal_eval(body)["statename"]) == ("address", "RUNNING")
+        for command in (with_package, with_demo):
+            lines = run_until(alpha, command, "gamma").splitlines()
+            header, body = next(line for line in lines if "gamma" in line).split(" ", 1)
+            assert (header, ast.literal_eval(body)["statename"]) == ("address", "RUNNING")
