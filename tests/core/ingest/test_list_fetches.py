@@ -135,8 +135,8 @@ def test_agent_that_keeps_restarting_delays_startup_only_for_a_limited_time() ->
     it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     it.handle_input(it.peers["beta"].fetched())
-    for life in range(15):
-        it.peers["gamma"].boot = f"life {life}"
+    for incarnation in range(15):
+        it.peers["gamma"].boot = f"incarnation {incarnation}"
         it.seconds(3)
     assert has_voted(it)
 
@@ -245,9 +245,9 @@ def test_lost_request_is_retried_even_if_other_snapshots_keep_arriving() -> None
     gamma = it.peers["gamma"]
     beta.boot = "2"
     beta.number = 0
-    for life in range(20):
+    for incarnation in range(20):
         it.forget()
-        gamma.boot = f"life {life}"
+        gamma.boot = f"incarnation {incarnation}"
         gamma.number = 0
         it.seconds(2)
         it.handle_input(gamma.fetched())
