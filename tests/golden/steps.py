@@ -30,15 +30,15 @@ from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Origin, Phase, Pro
 
 STEPS_MAX = 60
 
-#: `reconcile()` or a mutant of it.
+#: `reconcile()` or a variant that is broken on purpose.
 Reconcile = Callable[[Cluster, Application], Result]
 
 
-def step(dump: Dump, function: Reconcile = reconcile) -> tuple[list[Result], Dump]:
+def step(dump: Dump) -> tuple[list[Result], Dump]:
     """Return the results for a dump, and the dump after the hosts have reacted to them."""
     cluster = dump.cluster
-    dump = replace(dump, applications=tuple(resolve(cluster, dump.applications, function)))
-    results = [function(cluster, application) for application in dump.applications]
+    dump = replace(dump, applications=tuple(resolve(cluster, dump.applications, reconcile)))
+    results = [reconcile(cluster, application) for application in dump.applications]
     applications = tuple(
         replace(
             application,
@@ -117,12 +117,12 @@ def _advance(slot: Slot, run: Run) -> Run:
     return run
 
 
-def describe(dump: Dump, function: Reconcile = reconcile) -> Iterator[str]:
+def describe(dump: Dump) -> Iterator[str]:
     """Yield the writes, commands and changed statuses of each step until nothing changes."""
     statuses: dict[str, str] = {}
     now_s = dump.cluster.now_s
     for number in range(1, STEPS_MAX):
-        results, following = step(dump, function)
+        results, following = step(dump)
         lines = list(_changes(dump, results, statuses))
         if lines:
             delay_s = dump.cluster.now_s - now_s

@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
 import pytest
 
+from supvisors.core.reconciler.model import Application, Cluster, Result, Slot
+from supvisors.core.reconciler.reconcile import reconcile
+from supvisors.domain.model import RunningFailureStrategy
+from supvisors.domain.runs import Phase
 from tests.golden.explorer import APPLICATIONS, EVENTS, Search, explore
-from tests.golden.mutants import Mutant, load
 from tests.golden.world import ViolationError
 
 COMMANDS = ("lose commands", "repeat commands", "alpha reboots", "stop db", "start db", "move db")
@@ -48,43 +55,60 @@ def test_three_related_events_violate_no_property(events: tuple[str, ...]) -> No
     assert explore(Search("together", 3, events)) > 10_000
 
 
+def _with_rule(**fields: Any) -> Callable[[Slot], Slot]:
+    return lambda slot: replace(slot, rule=replace(slot.rule, **fields))
+
+
+def _with_reported(phase: Phase, **fields: Any) -> Callable[[Slot], Slot]:
+    def distort(slot: Slot) -> Slot:
+        changed = {
+            host: replace(report, run=replace(report.run, **fields))
+            for host, report in slot.reports.items()
+            if report.run is not None and report.run.phase is phase
+        }
+        return replace(slot, reports={**slot.reports, **changed})
+
+    return distort
+
+
 @pytest.mark.parametrize(
-    ("violated", "event", "mutant"),
+    ("violated", "event", "distort"),
     [
         (
             "at most one copy",
             "drain alpha",
-            Mutant("status", "", "if run is not None and slot.live_runs:", "if False:"),
+            _with_reported(Phase.STOPPED_BY_COMMAND, is_alive=False),
         ),
         (
             "stopped stays stopped",
             "db is stopped locally",
-            Mutant("status", "", "and is_stopped_by_operator(slot, run)", "and False"),
+            _with_reported(Phase.STOPPED_LOCALLY, stopped_at=0),
         ),
-        (
-            "order",
-            "restart",
-            Mutant("reconcile", "", "_start_order(others.in_progress) < order", "False"),
-        ),
-        (
-            "order",
-            "stop",
-            Mutant("reconcile", "", "and outcome.slot.stop_order == highest", ""),
-        ),
+        ("order", "restart", _with_rule(start_sequence=1)),
+        ("order", "stop", _with_rule(stop_sequence=1)),
         (
             "job once",
             "start",
-            Mutant("status", "", "is_repeatable and not is_final", "not is_final"),
+            lambda slot: replace(slot, desired=replace(slot.desired, restart=slot.desired.start)),
         ),
         (
             "convergence",
             "db crashes",
-            Mutant("status", "", "return failed in _REPAIRED and", "return False and"),
+            _with_rule(running_failure_strategy=RunningFailureStrategy.CONTINUE),
         ),
     ],
 )
-def test_exploration_detects_a_violation_of_each_property_in_broken_code(
-    violated: str, event: str, mutant: Mutant
+def test_exploration_detects_a_violation_of_each_property_if_the_input_is_distorted(
+    violated: str, event: str, distort: Callable[[Slot], Slot]
 ) -> None:
+    def misled(cluster: Cluster, application: Application) -> Result:
+        slots = application.slots
+        result = reconcile(cluster, replace(application, slots=tuple(map(distort, slots))))
+        outcomes = (
+            replace(outcome, slot=replace(outcome.slot, rule=slot.rule, reports=slot.reports))
+            for slot, outcome in zip(slots, result.outcomes, strict=True)
+        )
+        return replace(result, outcomes=tuple(outcomes))
+
     with pytest.raises(ViolationError, match=f"^{violated}:"):
-        explore(Search("spread", 1, (event,)), load(mutant))
+        explore(Search("spread", 1, (event,)), misled)
