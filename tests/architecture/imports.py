@@ -142,7 +142,7 @@ ALLOWED = {
     "recording": _allow("core.protocol.outputs journal domain publisher system wire", "msgspec"),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
-        "client config "
+        "client config plugin.program_kind "
         "keys domain plugin.config_hook plugin.rpc publisher recording rules base runtime "
         "storage system "
         "utils web.startup wire",

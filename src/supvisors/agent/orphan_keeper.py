@@ -414,5 +414,6 @@ class OrphanKeeper:
             index=before.index,
             program=before.program,
             has_log=before.has_log,
+            kind=before.kind,
         )
         self._handle_input(change)

@@ -32,7 +32,7 @@ from supvisors.domain.model import (
     Timing,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ProgramReport
+from supvisors.domain.runs import ProgramKind, ProgramReport
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 4
@@ -68,6 +68,8 @@ class ProcessFrame(msgspec.Struct):
     index: int | None = None
     program: str = ""
     has_log: bool = True
+    priority: int = DEFAULT_TIMING.priority
+    kind: ProgramKind = ProgramKind.SERVER
 
 
 class HelloFrame(msgspec.Struct, tag="hello"):
@@ -337,6 +339,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         index=after.index if after is not None else None,
         program=after.program if after is not None else "",
         has_log=after is None or after.has_log,
+        kind=after.kind if after is not None else ProgramKind.SERVER,
     )
 
 
@@ -356,10 +359,11 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         cause=frame.cause[:TEXT_LENGTH_MAX],
         restarts=frame.restarts,
         again=frame.again,
-        timing=Timing(*frame.timing),
+        timing=Timing(*frame.timing, frame.priority),
         index=frame.index,
         program=frame.program[:TEXT_LENGTH_MAX],
         has_log=frame.has_log,
+        kind=frame.kind,
     )
 
 

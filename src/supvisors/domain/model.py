@@ -7,7 +7,7 @@ State codes are part of the protocol: new ones may be added, but existing ones n
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum, StrEnum
 from typing import Final
 
@@ -15,6 +15,7 @@ from supvisors.domain.immutable import immutable
 
 # The plugin needs this type and cannot import this module. Clients import all states from here.
 from supvisors.domain.runs import HealthState as HealthState
+from supvisors.domain.runs import ProgramKind
 
 
 class SupvisorsState(IntEnum):
@@ -195,11 +196,13 @@ class Timing:
         startsecs: how many seconds it must run to count as started.
         startretries: how often Supervisor retries a failed start.
         stopwaitsecs: how many seconds Supervisor waits during a stop before it sends SIGKILL.
+        priority: Supervisor starts programs with a lower value earlier, and stops them later.
     """
 
     startsecs: int = 1
     startretries: int = 3
     stopwaitsecs: int = 10
+    priority: int = 999
 
 
 #: Separates the sentence of a `ProcessInfo.cause` from its technical names, which end with "]".
@@ -259,6 +262,7 @@ class ProcessInfo:
     index: int | None = None
     program: str = ""
     has_log: bool = True
+    kind: ProgramKind = ProgramKind.SERVER
 
     @property
     def namespec(self) -> str:
@@ -518,6 +522,7 @@ class ProcessRule:
             limit.
         apart: it never starts on a node with a process of its application that has the same value.
         has_failover: its application has `failover`.
+        infers_required: it has `failover` and a start sequence, and no explicit `required`.
     """
 
     required: bool = False
@@ -539,6 +544,12 @@ class ProcessRule:
     restart_limit: int | None = None
     has_failover: bool = False
     apart: str = ""
+    infers_required: bool = False
+
+    def for_kind(self, kind: ProgramKind) -> ProcessRule:
+        """Return the rule with the default that depends on the program's Supervisor section."""
+        is_required = self.infers_required and kind is ProgramKind.FLOATING_ADDRESS
+        return replace(self, required=True) if is_required else self
 
     @property
     def is_restarted(self) -> bool:

@@ -26,6 +26,17 @@ def hide_url_secrets(text: str) -> str:
     return _URL.sub(lambda url: url[1] + url[2] + ("/…" if url[3] else ""), text)
 
 
+class ProgramKind(StrEnum):
+    """The purpose of a program, as far as its `[program:x]` section reveals it."""
+
+    SERVER = "server"
+    #: Its options are those of a command that runs once. Under `failover` it may therefore exit
+    #: with an expected code, unless it has a check.
+    ONE_SHOT = "one_shot"
+    #: It runs `supvisors-ip`.
+    FLOATING_ADDRESS = "floating_address"
+
+
 class Origin(StrEnum):
     """Who or what started a run of a program."""
 

@@ -66,7 +66,7 @@ def _elements(rule: _Rule) -> dict[str, str]:
     if rule.restart_limit is None:
         elements["restart_limit"] = "none"
     if isinstance(rule, ProcessRule):
-        del elements["single"], elements["has_failover"]
+        del elements["single"], elements["has_failover"], elements["infers_required"]
         elements["instances"] = "one" if rule.single else "each"
         del elements["memory_limit_bytes"]
         limit_bytes = rule.memory_limit_bytes

@@ -77,6 +77,12 @@ class ManagedApplication:
         return self._named.get(name) or self._matcher.find(name)
 
     @cached_property
+    def entries(self) -> frozenset[str]:
+        """The entries of `requires` in the rules of all its programs."""
+        rules = (self.default_process_rule, *(each.rule for each in self.programs))
+        return frozenset(entry for rule in rules for entry in rule.requires)
+
+    @cached_property
     def _named(self) -> dict[str, Program]:
         return {each.text: each for each in self.programs if not each.is_pattern}
 
@@ -129,6 +135,10 @@ class ClusterRules:
             return _NO_PROCESS_RULE
         program = managed.program_of(name)
         rule = managed.default_process_rule if program is None else program.rule
+        if rule.infers_required and (
+            f":{name}" in managed.entries or f"{application}:{name}" in self._entries
+        ):
+            rule = dataclasses.replace(rule, required=True)
         if managed.rule.distribution is not Distribution.ALL_INSTANCES and rule.is_by_index:
             return dataclasses.replace(rule, address_index=application_index(application))
         return rule
@@ -136,6 +146,10 @@ class ClusterRules:
     @cached_property
     def _matcher(self) -> Matcher[ManagedApplication]:
         return Matcher(self.patterns)
+
+    @cached_property
+    def _entries(self) -> frozenset[str]:
+        return frozenset(entry for managed in self.declared for entry in managed.entries)
 
     @cached_property
     def address_entries(self) -> frozenset[str]:

@@ -17,6 +17,7 @@ from supvisors.domain.model import (
     Failover,
     ProcessRule,
     RunningFailureStrategy,
+    StartingFailureStrategy,
     StartingStrategy,
 )
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
@@ -67,7 +68,7 @@ def _application(
     imposed: dict[str, Any] = {}
     if rule.failover:
         inherited = _HIGHLY_AVAILABLE | inherited
-        inherited.update(has_failover=True, required=True, addresses=rule.addresses)
+        inherited.update(has_failover=True, infers_required=True, addresses=rule.addresses)
     elif rule.is_colocated:
         imposed["addresses"] = rule.addresses
     programs = tuple(
@@ -83,6 +84,8 @@ def _application(
         )
         for program in declaration.programs
     )
+    last_sequence = max((program.rule.start_sequence for program in programs), default=0)
+    programs = tuple(_with_inferred_required(program, last_sequence) for program in programs)
     for program in programs:
         _check_apart(declaration, rule, program, diagnostics)
         if not program.rule.single and rule.distribution is not Distribution.ALL_INSTANCES:
@@ -97,7 +100,7 @@ def _application(
                 f"Remove <instances> or {other}, or move the program to another application",
                 "each",
             )
-    default = _without_unused_limit(ProcessRule(**inherited, **imposed))
+    default = _rule_of(inherited | imposed)
     heirs = (default, *(each.rule for each in programs if "restart_limit" not in each.lines))
     if rule.restart_limit is not None and not any(each.is_restarted for each in heirs):
         _warn_about_limit(declaration, "the programs that inherit it", diagnostics)
@@ -114,6 +117,19 @@ def _application(
         declaration.is_pattern,
         declaration.lines,
     )
+
+
+def _with_inferred_required(program: Program, last_sequence: int) -> Program:
+    """Make a program required under `failover` if its own rule shows that others depend on it.
+
+    `ClusterRules.process` adds the programs that another one `requires`, and `ProcessRule.for_kind`
+    adds the floating address.
+    """
+    rule = program.rule
+    is_earlier = "start_sequence" in program.lines and rule.start_sequence < last_sequence
+    if rule.infers_required and (rule.readiness or rule.liveness or rule.wait_exit or is_earlier):
+        return replace(program, rule=replace(rule, required=True))
+    return program
 
 
 def _check_apart(
@@ -136,7 +152,14 @@ def _check_apart(
     )
 
 
-def _without_unused_limit(rule: ProcessRule) -> ProcessRule:
+def _rule_of(fields: Mapping[str, Any]) -> ProcessRule:
+    """Create a rule, and apply the defaults that depend on its other fields."""
+    rule = ProcessRule(**fields)
+    if "required" in fields or rule.start_sequence <= 0:
+        rule = replace(rule, infers_required=False)
+    if rule.has_failover and not rule.wait_exit and "starting_failure_strategy" not in fields:
+        # A failed service keeps no other program down in a failover, so it does not in any start.
+        rule = replace(rule, starting_failure_strategy=StartingFailureStrategy.CONTINUE)
     return rule if rule.is_restarted else replace(rule, restart_limit=None)
 
 
@@ -185,7 +208,7 @@ def _process_rule(
     fields.pop("reference", None)
     if "instances" in fields:
         fields["single"] = fields.pop("instances") == "one"
-    rule = _without_unused_limit(ProcessRule(**fields))
+    rule = _rule_of(fields)
     if values.get("required") and rule.start_sequence <= 0:
         diagnostics.add_warning(
             program.lines.get("required", program.line),

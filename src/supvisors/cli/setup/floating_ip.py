@@ -1,7 +1,6 @@
 """Checks the rules of the programs that run `supvisors-ip`."""
 
 import base64
-import re
 import zlib
 from collections.abc import Iterator
 from contextlib import suppress
@@ -9,6 +8,8 @@ from contextlib import suppress
 from supvisors.cli.setup.places import problem_at
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem
+from supvisors.domain.runs import ProgramKind
+from supvisors.plugin.program_kind import kind_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.table import BYTES_MAX
 from supvisors.storage.record_file import RULES, StateFile
@@ -26,7 +27,7 @@ def stored_rules(state_dir: str | None) -> ClusterRules | None:
 def floating_ip_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     """Yield a warning if an address could be on two hosts, or on another host than its service."""
     for process, config in reading.configs.items():
-        if not re.search(r"""(^|[\s/'"])supvisors-ip['"]?\s""", config.command):
+        if kind_of(config) is not ProgramKind.FLOATING_ADDRESS:
             continue
         group, _, name = process.partition(":")
         section = reading.sections[process]

@@ -31,6 +31,7 @@ from supvisors.domain.model import (
     Transition,
     namespec,
 )
+from supvisors.domain.runs import ProgramKind
 
 #: The merged state is the first of these that any address reports.
 _PRECEDENCE: Final = (
@@ -364,4 +365,5 @@ def info_after(change: ProcessChanged, before: ProcessInfo | None) -> ProcessInf
         before.index if before is not None else None,
         before.program if before is not None else "",
         before is None or before.has_log,
+        before.kind if before is not None else ProgramKind.SERVER,
     )

@@ -17,6 +17,7 @@ from supvisors.base.files import can_be_read_back
 from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.config_hook import index_of, section_of
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.program_kind import kind_of
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
@@ -31,6 +32,9 @@ from supvisors.plugin.wake import Wakeups
 from supvisors.runtime.run_json import report_to_json
 
 Listener = Callable[[Any], None]
+
+#: Supervisor accepts any integer, but the messages between agents do not.
+_PRIORITY_MAX = 2**31
 
 
 class Tap:
@@ -270,6 +274,8 @@ def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
         "index": index_of(config),
         "program": section_of(config).partition(":")[2].strip(),
         "has_log": any(can_be_read_back(log.path) for log in hooks.logs.values()),
+        "priority": max(-_PRIORITY_MAX, min(int(config.priority), _PRIORITY_MAX)),
+        "kind": kind_of(config),
     }
 
 
