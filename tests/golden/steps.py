@@ -48,7 +48,8 @@ def step(dump: Dump) -> tuple[list[Result], Dump]:
         for application, result in zip(dump.applications, results, strict=True)
     )
     if applications == dump.applications:
-        deadlines_s = (each.status.deadline_s for result in results for each in result.outcomes)
+        deadlines_s = [each.status.deadline_s for result in results for each in result.outcomes]
+        deadlines_s += (result.deadline_s for result in results)
         now_s = min(filter(None, deadlines_s), default=cluster.now_s)
         return results, replace(dump, cluster=replace(cluster, now_s=now_s))
     before = [slot for application in dump.applications for slot in application.slots]

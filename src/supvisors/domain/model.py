@@ -494,6 +494,11 @@ class ApplicationRule:
         """Whether all its processes must run on one host or one node."""
         return self.distribution is not Distribution.ALL_INSTANCES
 
+    @property
+    def is_spread(self) -> bool:
+        """Whether it has `failover`, and its processes move independently."""
+        return self.failover is not None and not self.is_colocated
+
 
 @dataclass(frozen=True, slots=True)
 class ProcessRule:
@@ -563,6 +568,11 @@ class ProcessRule:
     def is_service(self) -> bool:
         """Whether the cluster keeps one copy working, on whichever allowed host it can."""
         return self.is_restarted and not self.wait_exit
+
+    @property
+    def completes_once(self) -> bool:
+        """Whether a completion lasts until a restart, as for an init job or a one-shot program."""
+        return self.wait_exit or self.has_failover
 
     @property
     def keeps_running(self) -> bool:

@@ -32,9 +32,9 @@ from supvisors.core.reconciler.model import (
     Status,
     Unmet,
 )
+from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import entries_of, requirements_of, resolve
-from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (

@@ -664,17 +664,19 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
     if found is Obstacle.OVERLOADED:
         needed = slot.rule.expected_loading
         return f"has reserved {known.loading} % of its capacity, and {needed} % more is needed"
-    return _why_not_home(slot, known.loading) if found is Obstacle.NOT_HOME else ""
+    return _why_not_home(slot, host, known.loading) if found is Obstacle.NOT_HOME else ""
 
 
-def _why_not_home(slot: Slot, loading: int) -> str:
+def _why_not_home(slot: Slot, host: str, loading: int) -> str:
     if slot.home:
         home = ", ".join(slot.home)
         return f"would split its application, which is on {home} and moves only as a whole"
-    return (
-        f"cannot take its whole colocated application: it lacks one of the programs, is not in the "
-        f"addresses of one, or lacks room for all of them ({loading} % of its capacity is reserved)"
-    )
+    if names := slot.lacking.get(host):
+        more = f" and {len(names) - HOSTS_MAX} more" if len(names) > HOSTS_MAX else ""
+        why = f"it lacks or may not run {', '.join(names[:HOSTS_MAX])}{more}"
+    else:
+        why = f"it lacks room for all programs ({loading} % of its capacity is reserved)"
+    return f"cannot take its whole colocated application: {why}"
 
 
 def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:

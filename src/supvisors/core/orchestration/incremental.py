@@ -29,10 +29,12 @@ from supvisors.core.protocol.records import (
     Key,
     RunRecord,
 )
+from supvisors.core.reconciler.gate import AUTOMATIC_STARTS
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
+    UNSETTLED,
     Application,
     HostState,
     Outcome,
@@ -42,11 +44,11 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.observe import is_same_run
 from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
-from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
+from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import PASSES_MAX
-from supvisors.core.reconciler.rounds import EVACUATIONS
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.domain.model import ConciliationStrategy
@@ -73,6 +75,7 @@ class _Group:
         dirty: the slots whose input has changed.
         sample_sizes: for the next call, twice the number of samples that have left each class.
         held_up: the applications to evaluate again when this one's activities change.
+        deadline_s: that of the last `Result`.
     """
 
     outcomes: dict[Key, Outcome] = field(default_factory=dict)
@@ -82,6 +85,7 @@ class _Group:
     is_queued: bool = False
     activities: frozenset[_Activity] = frozenset()
     held_up: dict[str, None] = field(default_factory=dict)
+    deadline_s: float | None = None
 
 
 class Reconciler:
@@ -230,7 +234,8 @@ class Reconciler:
         while self._deadlines:
             deadline_s, key = self._deadlines[0]
             outcome = self.get(key)
-            if outcome is not None and outcome.status.deadline_s == deadline_s:
+            group = self._groups[application_of(key[1])]
+            if deadline_s in (group.deadline_s, outcome and outcome.status.deadline_s):
                 return deadline_s
             heapq.heappop(self._deadlines)
         return None
@@ -330,7 +335,9 @@ class Reconciler:
             conciliation: replaces the configured strategy during this call.
         """
         while self._deadlines and self._deadlines[0][0] <= self._clock.now:
-            self.mark(heapq.heappop(self._deadlines)[1])
+            _, key = heapq.heappop(self._deadlines)
+            self.mark(key)
+            self._enqueue(application_of(key[1]))  # even if that slot has been removed
         if self.requirements.index.applications:
             self._update_requirements()
         if not self._is_queue_sorted:
@@ -468,7 +475,11 @@ class Reconciler:
         return len(application.slots)
 
     def _note_placement(self, application: Application, result: Result) -> None:
-        """Record the crashes that end the cluster, and whether an application waits for room."""
+        """Record the crashes that end the cluster, and what an application's home waits for."""
+        group = self._groups[application.record.name]
+        if result.deadline_s is not None and result.deadline_s != group.deadline_s:
+            heapq.heappush(self._deadlines, (result.deadline_s, application.slots[0].key))
+        group.deadline_s = result.deadline_s
         self._endings += result.endings
         self._unplaced.pop(application.record.name, None)
         if application.rule.is_colocated and any(map(_may_need_room, result.outcomes)):
@@ -491,15 +502,16 @@ class Reconciler:
         The result maps their keys to their groups. The sample is large enough to reach the limit of
         a rolling restart, and to fill the room that `pending` runs leave for starts, unless that is
         None. For a colocated application it has all programs, because its home depends on them.
-        It also has all programs with `apart`.
+        It also has all programs with `apart`, and those that a drain moves side by side.
         """
         group = self._groups[name]
-        is_whole = self._slots.application_rule(name).is_colocated
+        rule = self._slots.application_rule(name)
         firsts = list(self.samples(name))
         limit = max((first.status.cause.at_a_time for first in firsts), default=0)
         sampled: dict[Key, Hashable] = {}
         for (class_, keys), first in zip(group.classes.items(), firsts, strict=True):
-            is_all = is_whole or first.slot.rule.apart
+            is_moving = first.status.cause.kind in EVACUATIONS and first.status.state in UNSETTLED
+            is_all = rule.is_colocated or first.slot.rule.apart or (is_moving and rule.is_spread)
             size = len(keys) if is_all else max(limit, group.sample_sizes.get(class_, 1))
             if pending is not None and first.status.reason is Reason.THROTTLED:
                 size = max(size, self._room(pending, *_limit_of(first)))
@@ -732,10 +744,10 @@ def class_of(outcome: Outcome) -> Hashable:
     assignment = slot.assignment
     run = slot.run
     return (
-        (rule.start_sequence, rule.stop_rank, rule.required, rule.wait_exit, slot.replica != ""),
+        (rule.start_sequence, slot.stop_order, rule.required, rule.wait_exit, slot.replica != ""),
         (rule.starting_failure_strategy, rule.running_failure_strategy, slot.requires_depth),
         (slot.desired.generation, slot.desired.restart.timestamp),
-        (rule.apart, slot.desired.is_stopped, slot.desired.is_disabled),
+        (rule.apart, slot.program, slot.desired.is_stopped, slot.desired.is_disabled),
         (own.state, own.reason, own.cause.kind, own.cause.timestamp),
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),

@@ -167,7 +167,7 @@ class Requests:
         outcomes = self._sequenced(name)
         if _is_running(outcomes):
             raise RequestRejectedError("ALREADY_STARTED", f"{name} is already running")
-        if not any(_is_active(outcome.slot) for outcome in outcomes):
+        if not any(outcome.slot.active_run for outcome in outcomes):
             yield from _repeat_init_jobs([outcome.slot for outcome in outcomes], cause)
         yield from _forget_arguments(outcomes, cause)
         yield DesiredState(name, start=cause)
@@ -532,7 +532,7 @@ class Requests:
         outcome = outcomes.get("" if process.rule.single else host)
         return (
             outcome is not None
-            and _is_active(outcome.slot)
+            and outcome.slot.active_run is not None
             and outcome.status.state is not State.STOPPING
             and outcome.status.reason is not Reason.RETRYING
         )
@@ -747,7 +747,7 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
         is_moved = desired.move.timestamp == timestamp and is_moved_away(slot, run)
         is_kept = any(e.is_active and e.address == desired.move.address for e in slot.live_runs)
         return is_restarted or (is_moved and not is_kept)
-    is_done = slot.rule.wait_exit and run is not None and run.phase is Phase.COMPLETED
+    is_done = slot.rule.completes_once and run is not None and run.phase is Phase.COMPLETED
     return desired.start.timestamp == timestamp and (is_restarted or not is_done)
 
 
@@ -763,26 +763,22 @@ def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
     return slot.namespec in scopes and not is_there
 
 
-def _is_active(slot: Slot) -> bool:
-    return slot.run is not None and slot.run.is_active
-
-
 def _is_running(outcomes: Sequence[Outcome]) -> bool:
     """Return whether an application with these sequenced programs has nothing left to start."""
-    return any(_is_active(each.slot) for each in outcomes) and all(map(_needs_no_start, outcomes))
+    return any(each.slot.active_run for each in outcomes) and all(map(_needs_no_start, outcomes))
 
 
 def _needs_no_start(outcome: Outcome) -> bool:
     status = outcome.status
     if status.reason is Reason.COMPLETED:
-        return outcome.slot.rule.wait_exit
+        return outcome.slot.rule.completes_once
     is_optional = status.state is State.DISABLED and not outcome.slot.rule.required
     is_optional |= outcome.slot.desired.is_surplus
     return is_optional or status.state in (State.READY, State.OUTDATED, State.ABSENT)
 
 
 def _repeat_init_jobs(slots: Sequence[Slot], cause: Cause) -> _Records:
-    """Yield restart records for completed `wait_exit` jobs, so that they run again."""
+    """Yield restart records for completed jobs and one-shot programs, so that they run again."""
     for slot in slots:
-        if slot.rule.wait_exit and slot.run is not None and slot.run.phase is Phase.COMPLETED:
+        if slot.rule.completes_once and slot.run is not None and slot.run.phase is Phase.COMPLETED:
             yield DesiredState(slot.namespec, slot.replica, restart=cause)

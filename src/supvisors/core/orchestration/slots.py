@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -28,6 +29,7 @@ from supvisors.domain.model import (
     DEFAULT_TIMING,
     ApplicationRule,
     ConciliationStrategy,
+    ProcessInfo,
     StartingStrategy,
     process_index,
 )
@@ -182,7 +184,7 @@ class Slots:
         reports = self._reports_of(key)
         if process is not None and process.rule.self_fence:
             stop_wait_s = self._longest_stop_s(process, (*candidates, *reports), stop_wait_s)
-        return Slot(
+        slot = Slot(
             namespec,
             replica,
             self._processes.program_rule(namespec),
@@ -197,6 +199,12 @@ class Slots:
             is_only_on_excluded_hosts=process is not None and not (candidates or replica),
             excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
         )
+        if not slot.rule.has_failover:
+            return slot
+        infos = chain([info], (self._processes.info_at(namespec, name) for name in candidates))
+        # A host that is known only from the table has no details of the section.
+        section = next((each for each in infos if each is not None and each.program), info)
+        return slot if section is None else _with_section(slot, section)
 
     def _excluded_runs(self, namespec: str, accepted: Container[str]) -> Iterator[RunRecord]:
         for host, report in self._reports.of(namespec).items():
@@ -371,6 +379,17 @@ class Slots:
         reports = self._reports.of(namespec)
         hosts = reports if not replica else [replica] if replica in reports else []
         return {host: reports[host] for host in hosts if self.accepts_reports(namespec, host)}
+
+
+def _with_section(slot: Slot, info: ProcessInfo) -> Slot:
+    """Add the details of a program's Supervisor section that matter under `failover`."""
+    return replace(
+        slot,
+        rule=slot.rule.for_kind(info.kind),
+        kind=info.kind,
+        priority=info.timing.priority,
+        program="" if info.index is None else info.program,
+    )
 
 
 def _start_times_ms(process: Process) -> dict[str, int]:

@@ -352,7 +352,7 @@ class Assignment:
 
 @immutable
 class ApplicationRecord:
-    """The master's count of the automatic restarts of a whole application, and its home.
+    """The master's count of the automatic restarts of a whole application, and its placement.
 
     Attributes:
         round, cause: the number of the latest such restart, called a round, and its cause. It
@@ -361,6 +361,11 @@ class ApplicationRecord:
             An ordered failover does not.
         cold_starts: the value of `ClusterRecord.cold_starts` that has been handled.
         home: the host or node on which a colocated application runs or last ran, otherwise ''.
+        unproven: the programs that have yet to work in the home to which it has just moved.
+        failed_homes: those that it has left because of a failure, in the current pass over them.
+        failed_at: the timestamp at which it left the last of these. A later start ends the pass.
+        fallback: the home in which it last worked, and to which it returns after the pass.
+        pause_s: the pause between the previous pass and the current one, or 0 in the first pass.
     """
 
     name: str
@@ -370,6 +375,11 @@ class ApplicationRecord:
     retry_cause: Cause = NO_CAUSE
     cold_starts: int = 0
     home: Text = ""
+    unproven: tuple[str, ...] = ()
+    failed_homes: tuple[str, ...] = ()
+    failed_at: Count = 0
+    fallback: Text = ""
+    pause_s: Count = 0
 
     @property
     def key(self) -> Key:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from collections import ChainMap
 from collections.abc import Mapping
 from dataclasses import field
 from enum import StrEnum
@@ -24,7 +26,7 @@ from supvisors.domain.model import (
     ProcessRule,
     StartingStrategy,
 )
-from supvisors.domain.runs import Phase, ProgramReport, Run
+from supvisors.domain.runs import Phase, ProgramKind, ProgramReport, Run
 
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64
@@ -84,6 +86,10 @@ class Host:
     contact_s: float | None = None
     cut_from: str = ""
 
+    @property
+    def is_gone(self) -> bool:
+        return self.state in (HostState.LOST, HostState.SHUT_DOWN)
+
     def with_runs(self, rule: ProcessRule, count: int) -> Host:
         """Return the host with more runs of a program, or with fewer if `count` is negative."""
         loading = max(0, self.loading + count * rule.expected_loading)
@@ -124,6 +130,14 @@ class Cluster:
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""
         return self.hosts.get(name, _REMOVED_HOST)
+
+    def with_runs(self, name: str, rule: ProcessRule, count: int) -> Cluster:
+        """Return the cluster after `Host.with_runs` for one host, without copying the others."""
+        hosts = self.hosts
+        changed, others = hosts.maps if isinstance(hosts, ChainMap) else ({}, hosts)
+        if name in hosts:
+            changed = {**changed, name: hosts[name].with_runs(rule, count)}
+        return replace(self, hosts=ChainMap(changed, others))  # type: ignore[arg-type]
 
     def predates_rules(self, run: RunRecord) -> bool:
         """Return whether a run failed under earlier rules, so that it stops no other program."""
@@ -170,6 +184,10 @@ class Slot:
         excluded_runs: the active copies on members that its rule does not allow. They are never
             recorded and never cause the stop of another copy, because members are not trusted.
         occupants: by node, the programs there that have the same `apart`, including this one.
+        kind, priority: under `failover`, those of its Supervisor section.
+        program: under `failover`, the name of that section if it has `numprocs`, otherwise ''.
+        is_omitted: its application does without it, because the home does not define it.
+        lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
     """
 
     namespec: str
@@ -190,6 +208,11 @@ class Slot:
     is_only_on_excluded_hosts: bool = False
     excluded_runs: tuple[RunRecord, ...] = ()
     occupants: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    kind: ProgramKind = ProgramKind.SERVER
+    priority: int = 0
+    program: str = ""
+    is_omitted: bool = False
+    lacking: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def key(self) -> Key:
@@ -210,14 +233,34 @@ class Slot:
         return [run for run in (self.assignment.run, *self.assignment.others) if run.is_alive]
 
     @property
+    def active_run(self) -> RunRecord | None:
+        """The assigned run, unless it is ending or has ended."""
+        run = self.run
+        return run if run is not None and run.is_active else None
+
+    @property
     def first_unmet(self) -> Unmet | None:
         """The entry that decides its status: one that is not about to be met, if there is one."""
         return min(self.unmet, key=lambda each: each.is_expected) if self.unmet else None
 
     @property
-    def stop_order(self) -> tuple[int, int]:
+    def pool(self) -> str:
+        """A name that it shares with the processes that can do its work."""
+        return self.program or self.namespec
+
+    @property
+    def start_order(self) -> float:
+        """Its start sequence as a sort key. Programs without one come last."""
+        return self.rule.start_sequence if self.rule.start_sequence > 0 else math.inf
+
+    @property
+    def stop_order(self) -> tuple[float, ...]:
         """Its place in the stop order of its application. The highest value stops first."""
-        return self.rule.stop_rank, self.requires_depth
+        if not self.rule.has_failover:
+            return self.rule.stop_rank, self.requires_depth
+        if self.kind is ProgramKind.FLOATING_ADDRESS and self.rule.stop_sequence is None:
+            return (-math.inf,)
+        return self.rule.stop_rank, self.requires_depth, self.priority, self.stop_wait_s
 
     def partner_on(self, node: str) -> str:
         """Return a program on a node from which this one must stay apart, or ''."""
@@ -395,9 +438,10 @@ class Result:
     """The result of `reconcile()`: the updated application record, and each program's outcome.
 
     The outcomes are in the order of the input's slots. `endings` are the crashes for which the
-    caller must shut down or restart the cluster.
+    caller must shut down or restart the cluster. At `deadline_s`, the record changes by itself.
     """
 
     record: ApplicationRecord
     outcomes: tuple[Outcome, ...]
     endings: tuple[Cause, ...] = ()
+    deadline_s: float | None = None

@@ -57,22 +57,27 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
         cause = Cause(kind=CauseKind.MANUAL_STOP, address=assignment.run.address)
         others = tuple(replace(each, stop_requested=cause) for each in others)
     run = _satisfy_commands(application, slot, assignment.run)
-    # An operator's start takes over an attempt that is in progress.
-    is_reset = run.is_retry and run.generation > assignment.run.generation
-    if run is not assignment.run or others != assignment.others:
+    if run.is_retry and run.generation > assignment.run.generation:
+        # An operator's start takes over an attempt that is in progress.
+        assignment = _without_failures(replace(assignment, run=run, others=others))
+    elif run is not assignment.run or others != assignment.others:
         assignment = replace(assignment, run=run, others=others)
-    if assignment == previous:
-        return slot
-    was_running = previous is not None and previous.run.phase is Phase.RUNNING
+    return slot if assignment == previous else with_assignment(cluster, slot, assignment)
+
+
+def with_assignment(cluster: Cluster, slot: Slot, assignment: Assignment) -> Slot:
+    """Return a slot with a changed assignment. Ten minutes of uptime have cleared its failures."""
+    was_running = slot.run is not None and slot.run.phase is Phase.RUNNING
+    was_stable = was_running and cluster.now_s >= slot.changed_s + STABLE_S
     # A process with more failures may have been UNHEALTHY all that time.
-    if was_running and run.failures <= HOST_FAILURES_MAX:
-        is_reset |= cluster.now_s >= slot.changed_s + STABLE_S
-    if is_reset:
-        run = replace(run, is_retry=False)
-        assignment = replace(
-            assignment, run=run, restart_attempts=0, failed_hosts=(), unhealthy_hosts=()
-        )
+    if was_stable and assignment.run.failures <= HOST_FAILURES_MAX:
+        assignment = _without_failures(assignment)
     return replace(slot, assignment=assignment, changed_s=cluster.now_s)
+
+
+def _without_failures(assignment: Assignment) -> Assignment:
+    run = replace(assignment.run, is_retry=False)
+    return replace(assignment, run=run, restart_attempts=0, failed_hosts=(), unhealthy_hosts=())
 
 
 def is_superseded(application: Application, slot: Slot, run: RunRecord) -> bool:
@@ -122,8 +127,7 @@ def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
 
 def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
-    is_gone = host.state in (HostState.LOST, HostState.SHUT_DOWN)
-    last = slot.reported(record) if is_gone and record.is_alive else None
+    last = slot.reported(record) if host.is_gone and record.is_alive else None
     if last is not None and last.phase not in ACTIVE_PHASES:
         record = _with_status(cluster, record, last)  # the end was reported, but not recorded
     if record.self_fence_s and host.state is not HostState.REPORTING:
@@ -132,7 +136,7 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
             return record
         phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
         return replace(_end(cluster, record, phase), is_presumed=True)
-    if is_gone and record.is_alive:
+    if host.is_gone and record.is_alive:
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
         return replace(_end(cluster, record, phase), is_presumed=True)
     if host.state is not HostState.REPORTING:
@@ -253,9 +257,8 @@ def _is_last_report_of_start(cluster: Cluster, slot: Slot, host: str, run: Run) 
 
     The desired state has that start, so without its run the program would start once more.
     """
-    is_gone = cluster.host(host).state in (HostState.LOST, HostState.SHUT_DOWN)
     is_same_start = run.generation == slot.desired.start.timestamp
-    return is_gone and is_same_start and unreported_start(slot) == host
+    return cluster.host(host).is_gone and is_same_start and unreported_start(slot) == host
 
 
 def _new_record(

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from enum import StrEnum
 from typing import Final
 
-from supvisors.core.protocol.records import START_REQUESTS, Cause, CauseKind, RunRecord
+from supvisors.core.protocol.records import START_REQUESTS, Cause, CauseKind
 from supvisors.core.reconciler.model import (
     PENDING_RESERVE,
     Application,
@@ -131,35 +131,9 @@ def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Ca
         return ""
     if cause.kind in START_REQUESTS:
         return cause.address or cause.issued_at
-    if slot.run is None or _rejoins_home(cluster, application, slot.run):
-        return ""
-    if _follows_request(application):
-        return ""
+    if slot.run is None or (slot.home and slot.run.address not in slot.home):
+        return ""  # it follows its application
     return slot.run.address if cause.kind in _RECOVERIES else ""
-
-
-def _rejoins_home(cluster: Cluster, application: Application, run: RunRecord) -> bool:
-    """Return whether a colocated application restarts, and this run was outside its home.
-
-    If LOCAL kept that program on its host, no home could take all programs.
-    """
-    record = application.record
-    is_outside = record.home not in ("", place_of(cluster, application, run.address))
-    return application.rule.is_colocated and is_outside and run.round < record.round
-
-
-def _follows_request(application: Application) -> bool:
-    """Return whether a colocated application is down, and a start command will choose its home.
-
-    If LOCAL kept a recovering program on another host, no home could take all programs.
-    """
-    slots = application.slots if application.rule.is_colocated else ()
-    return not any(slot.live_runs for slot in slots) and any(
-        slot.desired.start.kind in START_REQUESTS
-        and not slot.desired.is_unwanted
-        and (slot.run is None or slot.run.generation < slot.desired.start.timestamp)
-        for slot in slots
-    )
 
 
 def eligible(
@@ -193,18 +167,6 @@ def best_host(cluster: Cluster, strategy: StartingStrategy, names: Iterable[str]
     return min(names, key=lambda name: rank(cluster.host(name)), default=None)
 
 
-def without_unhealthy(slots: Iterable[Slot], cause: Cause, names: Iterable[str]) -> Iterable[str]:
-    """For a recovery, leave out the hosts that a program has left as UNHEALTHY, if others remain.
-
-    Such a host would not restart the program for ten minutes.
-    """
-    left = {name for slot in slots if slot.assignment for name in slot.assignment.unhealthy_hosts}
-    if not left or cause.kind not in _RECOVERIES:
-        return names
-    names = list(names)
-    return [name for name in names if name not in left] or names
-
-
 def place(
     cluster: Cluster,
     application: Application,
@@ -229,8 +191,7 @@ def place(
     preferred = []
     if (move := pending_move(slot)) is not None:
         preferred.append(move.address)
-    if slot.reserved_on:
-        preferred.append(slot.reserved_on)
+    preferred.append(slot.reserved_on)
     is_chosen = cause.strategy in StartingStrategy.__members__
     if not is_chosen and run is not None and run.phase is not Phase.START_FAILED:
         preferred.append(run.address)
@@ -242,7 +203,10 @@ def place(
     for name in preferred:
         if name in names and fits(name):
             return name
-    fitting = without_unhealthy([slot], cause, filter(fits, names))
+    fitting: Iterable[str] = filter(fits, names)
+    if cause.kind in _RECOVERIES and slot.assignment and (left := slot.assignment.unhealthy_hosts):
+        # Such a host would not restart the program for ten minutes.
+        fitting = [name for name in names if fits(name) and name not in left] or fitting
     chosen = best_host(cluster, strategy_of(cluster, application, cause), fitting)
     if chosen is None and cause.kind is CauseKind.AUTORESTART and cause.address in names:
         # Supervisor's own restart would ignore the loading and the home too.

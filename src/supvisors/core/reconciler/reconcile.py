@@ -10,20 +10,18 @@ application that the master begins by itself.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.protocol.records import (
-    APPLICATION_STARTS,
     Assignment,
     Cause,
     CauseKind,
     RunRecord,
 )
-from supvisors.core.reconciler import cluster_end, homes, rounds
+from supvisors.core.reconciler import cluster_end, homes, moves, rounds
 from supvisors.core.reconciler.apart import Occupancy, first_apart
+from supvisors.core.reconciler.gate import DOWN_FOR_NOW, apply_start_gate, is_outdated_and_late
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     KEEPS_ONE_COPY,
@@ -47,26 +45,17 @@ from supvisors.core.reconciler.observe import (
     is_moved_away,
     is_superseded,
     observe,
+    with_assignment,
     with_self_fence,
     works_elsewhere,
 )
 from supvisors.core.reconciler.placement import pending_reserve
 from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import ConciliationStrategy, StartingFailureStrategy
+from supvisors.domain.model import ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 
-#: The starts that follow the start sequence of the applications.
-AUTOMATIC_STARTS: Final = frozenset(
-    {
-        CauseKind.RULES,
-        CauseKind.START_ALL,
-        CauseKind.COLD_START,
-        CauseKind.CLUSTER_END,
-        CauseKind.UPDATE_RESTARTS_APPLICATION,
-    }
-)
-_DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
+_PROGRAM_COMMANDS: Final = frozenset({CauseKind.STOP, CauseKind.RESTART, CauseKind.SCALE})
 
 
 def reconcile(cluster: Cluster, application: Application) -> Result:
@@ -76,28 +65,23 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     """
     # Steps 1 and 2: observe the assigned runs, and adopt others.
     slots = [observe(cluster, application, slot) for slot in application.slots]
-    is_colocated = application.rule.is_colocated
-    if is_colocated:
-        slots = homes.unconfined(slots)
-    outcomes = _own_statuses(cluster, application, map(Occupancy(cluster, slots).apply, slots))
+    outcomes = _assess(cluster, application, slots)
 
-    # Step 3: stop or restart the application as a whole.
+    # Step 3: stop, restart or move the application as a whole.
     endings: tuple[Cause, ...] = ()
     if cluster.may_act and application.is_managed:
         endings = cluster_end.endings(cluster, application, outcomes)
         application, outcomes = _next_round(cluster, application, outcomes)
     if cluster.may_act:
         outcomes = _end_rolling_restarts(cluster, application, outcomes)
-    if is_colocated:
-        outcomes = homes.confine(cluster, application, outcomes)
 
-    # Step 4: give each slot its status.
-    outcomes = _apply_start_order(cluster, application, _apply_halt(cluster, outcomes))
+    # Step 4: apply the effects of the slots on each other.
+    outcomes = apply_start_gate(cluster, application, _apply_halt(cluster, outcomes))
     occupancy, outcomes = _hold_nodes(cluster, application, outcomes)
     outcomes = _apply_rolling_failure(outcomes)
     if not cluster.may_act:
-        if is_colocated:
-            _, outcomes = homes.reserve(cluster, application, outcomes)
+        if application.rule.is_colocated:
+            outcomes = homes.reserve(cluster, application, outcomes)
         return Result(application.record, tuple(outcomes))
 
     # Steps 5 and 6: request stops, and assign new runs.
@@ -105,15 +89,23 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     outcomes = _stop_in_order(cluster, application, outcomes)
     outcomes = _stop_outdated(cluster, application, outcomes)
     planned, outcomes = _start(cluster, application, outcomes, occupancy)
-    record = application.record
-    if is_colocated:
-        home, outcomes = homes.reserve(planned, application, outcomes)
-        record = replace(record, home=home)
+    if application.rule.is_colocated:
+        outcomes = homes.reserve(planned, application, outcomes)
+        application = moves.with_home(cluster, application, outcomes)
+    record, deadline_s = moves.forget(cluster, application, outcomes)
 
     # Step 7: send what the reports do not reflect yet.
     outcomes = [_with_commands(cluster, o) if o.slot.assignment else o for o in outcomes]
     outcomes = [_with_fence_deadline(cluster, outcome) for outcome in outcomes]
-    return Result(record, tuple(outcomes), endings)
+    return Result(record, tuple(outcomes), endings, deadline_s)
+
+
+def _assess(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> list[Outcome]:
+    """Restrict the slots to the places that are open to them, and give each its own status."""
+    if not application.rule.is_colocated:
+        return _own_statuses(cluster, application, map(Occupancy(cluster, slots).apply, slots))
+    outcomes = _own_statuses(cluster, application, homes.confine(cluster, application, slots))
+    return moves.with_departure(cluster, application, outcomes)
 
 
 def _own_statuses(
@@ -141,7 +133,7 @@ def _next_round(
             run = replace(slot.assignment.run, round=record.round)
             slot = replace(slot, assignment=replace(slot.assignment, run=run))
         slots.append(observe(cluster, next_application, slot))
-    outcomes = _own_statuses(cluster, next_application, slots)
+    outcomes = _assess(cluster, next_application, slots)
     return next_application, _update_halts(cluster, next_application, outcomes)
 
 
@@ -214,64 +206,6 @@ def _shows_own_failure(outcome: Outcome) -> bool:
     return rounds.halt_cause(outcome.slot) is not None and not is_waiting
 
 
-def _start_order(outcome: Outcome) -> float:
-    """Return a program's start sequence as a sort key. Programs without one come last."""
-    sequence = outcome.slot.rule.start_sequence
-    return sequence if sequence > 0 else math.inf
-
-
-@dataclass(slots=True)
-class _Others:
-    """The programs that can delay or block later starts. Each is the first such in start order.
-
-    Attributes:
-        shutting_down: a live one, if all of those are on hosts that shut down.
-        failed: a required one that is down.
-        failed_job: the same among the init jobs. Only this one blocks an ordered failover.
-        last_in_service: the highest start sequence of a program that is running.
-    """
-
-    stopping: Outcome | None
-    shutting_down: Outcome | None
-    last_in_service: float
-    in_progress: Outcome | None = None
-    failed: Outcome | None = None
-    failed_job: Outcome | None = None
-
-
-def _apply_start_order(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    """Make programs wait while earlier programs in the start sequence are not ready."""
-    result = list(outcomes)
-    others = _Others(
-        stopping=next(filter(_is_stopping, outcomes), None),
-        shutting_down=_last_to_stop(outcomes),
-        last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
-    )
-    # After a move, the later programs were stopped for the next attempt, so they start after it.
-    unfinished = (each.status for each in outcomes if each.status.state is not State.READY)
-    is_moving = any(status.cause.kind is CauseKind.HOME_FAILED for status in unfinished)
-    for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
-        outcome = outcomes[index]
-        status = (
-            _held_back(application, outcome, others)
-            or _awaiting_requirement(outcome)
-            or _awaiting_retry(cluster, application, outcome)
-        )
-        if status is not None:
-            outcome = replace(outcome, status=status)
-            result[index] = outcome
-        is_retried_after_move = is_moving and outcome.status.reason is Reason.RETRYING
-        if outcome.status.state in IN_PROGRESS or is_retried_after_move:
-            others.in_progress = others.in_progress or outcome
-        elif _blocks_later_programs(outcome):
-            others.failed = others.failed or outcome
-            if outcome.slot.rule.wait_exit and not _is_switched_off_job(outcome):
-                others.failed_job = others.failed_job or outcome
-    return result
-
-
 def _hold_nodes(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> tuple[Occupancy, list[Outcome]]:
@@ -281,159 +215,22 @@ def _hold_nodes(
     if not (held := occupancy.hold_for_restarts(application, outcomes)):
         return occupancy, outcomes
     result = _own_statuses(cluster, application, map(occupancy.apply, slots))
-    result = _apply_start_order(cluster, application, _apply_halt(cluster, result))
+    result = apply_start_gate(cluster, application, _apply_halt(cluster, result))
     if any(each.status.state is State.BLOCKED and each.slot.namespec in held for each in result):
         return Occupancy(cluster, slots), outcomes
     return occupancy, result
 
 
-def _is_stopping(outcome: Outcome) -> bool:
-    # Waiting for a run that is in doubt lets an application that was lost start again in order.
-    state = outcome.status.state
-    return state is State.STOPPING or (state is State.WAITING and bool(outcome.slot.live_runs))
-
-
-def _last_to_stop(outcomes: list[Outcome]) -> Outcome | None:
-    """Return a live program if all of them are on hosts that shut down.
-
-    Waiting for their end lets the application start again in order.
-    """
-    live = [outcome for outcome in outcomes if outcome.slot.live_runs]
-    is_all = all(outcome.own_status.reason is Reason.HOST_SHUT_DOWN for outcome in live)
-    return live[0] if live and is_all else None
-
-
-def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
-    """Return the status of a program that must wait before it starts, or None if it can start."""
-    status = outcome.status
-    is_first = status.cause.kind in APPLICATION_STARTS or status.cause.kind is CauseKind.SCALE
-    if status.state is not State.STARTABLE and not (
-        status.state is State.UNSCHEDULABLE and is_first
-    ):
-        return None
-    order = _start_order(outcome)
-    if _is_late_replica(outcome) and order < others.last_in_service:
-        return Status(State.ABSENT, Reason.HOST_JOINED_LATE, outcome.slot.replica)
-    is_failover = _is_due_to_round(application, outcome)
-    blocker = others.failed if is_first else others.failed_job if is_failover else None
-    if blocker is not None and _start_order(blocker) < order < math.inf:
-        return _behind(status, State.BLOCKED, Reason.EARLIER_PROGRAM, blocker)
-    if others.stopping is not None:
-        if others.stopping.status.reason is Reason.HOST_UNREACHABLE:
-            return replace(others.stopping.status, cause=status.cause)
-        return _behind(status, State.WAITING, Reason.PROGRAM_STOPPING, others.stopping)
-    if others.shutting_down is not None and status.cause.kind is not CauseKind.START:
-        return _behind(status, State.WAITING, Reason.PROGRAM_STOPPING, others.shutting_down)
-    if others.in_progress is not None and _start_order(others.in_progress) < order:
-        return _behind(status, State.WAITING, Reason.EARLIER_PROGRAM, others.in_progress)
-    if application.earlier_application and status.cause.kind in AUTOMATIC_STARTS:
-        earlier = application.earlier_application
-        return Status(State.WAITING, Reason.EARLIER_APPLICATION, earlier, status.cause)
-    return None
-
-
-def _awaiting_requirement(outcome: Outcome) -> Status | None:
-    """Return the status of a program that could start if its `requires` were met, or None."""
-    unmet = outcome.slot.first_unmet
-    if unmet is None or outcome.status.state is not State.STARTABLE:
-        return None
-    state = State.WAITING if unmet.is_expected else State.BLOCKED
-    return Status(state, Reason.REQUIREMENT, unmet.entry, outcome.status.cause)
-
-
-def _awaiting_retry(cluster: Cluster, application: Application, outcome: Outcome) -> Status | None:
-    """Return the status of a retry that is due on a host that is not the master, or None.
-
-    Only the master ends a back-off. Other hosts would show a start in progress for a moment.
-    """
-    status = outcome.status
-    run = outcome.slot.run
-    is_due = status.state is State.STARTABLE or status.reason is Reason.APPLICATION_RESTARTS
-    if cluster.may_act or not is_due or run is None:
-        return None
-    is_retry = next_attempt(cluster, application, outcome.slot).is_retry
-    return Status(State.FAILED, Reason.BACK_OFF, run.address, status.cause) if is_retry else None
-
-
-def _is_due_to_round(application: Application, outcome: Outcome) -> bool:
-    """Return whether a program starts for an automatic application restart, not for a command."""
-    slot = outcome.slot
-    run = slot.run
-    if outcome.status.cause == application.record.cause:
-        return True
-    # A start that the round interrupted keeps its own cause.
-    return (
-        run is not None
-        and run.round < application.record.round
-        and run.generation >= slot.desired.generation
-    )
-
-
-def _behind(status: Status, state: State, reason: Reason, other: Outcome) -> Status:
-    return Status(state, reason, other.slot.namespec, status.cause)
-
-
-def _is_in_service(outcome: Outcome) -> bool:
-    run = outcome.slot.run
-    if run is None or not run.is_active or run.cause.kind is CauseKind.AUTOSTART:
-        return False
-    return outcome.status.state is State.READY and outcome.slot.rule.start_sequence > 0
-
-
-def _is_late_replica(outcome: Outcome) -> bool:
-    """Return whether a replica of a `wait_exit` job would start without a command naming it.
-
-    This happens when its host joins after the application has started.
-    """
-    slot = outcome.slot
-    is_named = outcome.status.cause.kind in (CauseKind.START, CauseKind.RESTART)
-    return slot.replica != "" and slot.rule.wait_exit and not is_named
-
-
-def _blocks_later_programs(outcome: Outcome) -> bool:
-    rule = outcome.slot.rule
-    if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:
-        return False
-    status = outcome.status
-    if status.state is State.STOPPED_BY_OPERATOR and status.cause.kind is CauseKind.CONFLICT:
-        return True  # no operator has decided that the application can do without it
-    if status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR):
-        is_stopped = status.reason is Reason.NONE
-        return rule.wait_exit and is_stopped and not _is_switched_off_job(outcome)
-    return status.state in _DOWN_FOR_NOW or _is_outdated_and_late(outcome)
-
-
-def _is_outdated_and_late(outcome: Outcome) -> bool:
-    """Return whether a run that waits to be replaced has never become ready."""
-    run = outcome.slot.run
-    is_outdated = outcome.status.state is State.OUTDATED
-    return is_outdated and run is not None and not outcome.slot.is_ready(run)
-
-
-def _is_switched_off_job(outcome: Outcome) -> bool:
-    """Return whether an operator has stopped or disabled a job that had completed."""
-    run = outcome.slot.run
-    is_complete = run is not None and run.phase is Phase.COMPLETED
-    return is_complete and outcome.status.state in (State.STOPPED, State.DISABLED)
-
-
 def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
     """Pause a rolling restart while a program that it has stopped is down, or has no host."""
-    failed = {outcome.status.cause: outcome for outcome in filter(_fails_rolling_restart, outcomes)}
-    return [
-        replace(
-            outcome,
-            status=_behind(
-                outcome.status,
-                State.READY,
-                Reason.ROLLING_RESTART_FAILED,
-                failed[outcome.status.cause],
-            ),
-        )
-        if outcome.status.state is State.OUTDATED and outcome.status.cause in failed
-        else outcome
-        for outcome in outcomes
-    ]
+    failed = {o.status.cause: o.slot.namespec for o in filter(_fails_rolling_restart, outcomes)}
+    result = list(outcomes)
+    for index, outcome in enumerate(outcomes):
+        cause = outcome.status.cause
+        if outcome.status.state is State.OUTDATED and cause in failed:
+            status = Status(State.READY, Reason.ROLLING_RESTART_FAILED, failed[cause], cause)
+            result[index] = replace(outcome, status=status)
+    return result
 
 
 def _fails_rolling_restart(outcome: Outcome) -> bool:
@@ -442,7 +239,7 @@ def _fails_rolling_restart(outcome: Outcome) -> bool:
     if run is None or status.cause not in (run.stop_requested, run.cause):
         return False
     is_without_host = status.state is State.ABSENT and status.reason is Reason.HOST_UNREACHABLE
-    return status.cause.at_a_time > 0 and (status.state in _DOWN_FOR_NOW or is_without_host)
+    return status.cause.at_a_time > 0 and (status.state in DOWN_FOR_NOW or is_without_host)
 
 
 # --- step 5 --------------------------------------------------------------------------------
@@ -460,8 +257,7 @@ def _request_stop(
         for run in (assignment.run, *assignment.others)
     )
     assignment = replace(assignment, run=assigned, others=tuple(others))
-    slot = replace(outcome.slot, assignment=assignment, changed_s=cluster.now_s)
-    return replace(outcome, slot=slot)
+    return replace(outcome, slot=with_assignment(cluster, outcome.slot, assignment))
 
 
 def _resolve_conflicts(
@@ -572,14 +368,22 @@ def _stop_in_order(
     """Request the stop of the programs that come next in the application's stop order."""
     if cluster.ending is not None and application.earlier_application:
         return outcomes
-    ranks = [each.slot.stop_order for each in outcomes if each.status.state is State.STOPPING]
-    highest = max(ranks, default=None)
-    waiting_kinds = (CauseKind.STOP_ALL,) if application.earlier_application else ()
+    stopping = [each for each in outcomes if each.status.state is State.STOPPING]
+    stopping.sort(key=lambda each: each.slot.stop_order)
+    highest = {each.status.cause: each.slot.stop_order for each in stopping}
+
+    def is_next(outcome: Outcome) -> bool:
+        cause = outcome.status.cause
+        if cause.kind is CauseKind.STOP_ALL and application.earlier_application:
+            return False
+        # A worker that finishes a long job must not delay the restart of another program.
+        is_separate = application.rule.failover and cause.kind in _PROGRAM_COMMANDS
+        first = highest[cause] if is_separate else stopping[-1].slot.stop_order
+        return outcome.slot.stop_order == first
+
     return [
         _request_stop(cluster, outcome, outcome.slot.live_runs, outcome.status.cause)
-        if outcome.status.state is State.STOPPING
-        and outcome.slot.stop_order == highest
-        and outcome.status.cause.kind not in waiting_kinds
+        if outcome.status.state is State.STOPPING and is_next(outcome)
         else outcome
         for outcome in outcomes
     ]
@@ -590,26 +394,34 @@ def _stop_outdated(
 ) -> list[Outcome]:
     """Stop the next programs of a rolling restart, drain or move, up to its concurrency limit."""
     result = list(outcomes)
-    in_progress = sum(outcome.status.state in IN_PROGRESS for outcome in outcomes)
+    busy = [outcome.slot for outcome in outcomes if outcome.status.state in IN_PROGRESS]
     outdated = [i for i, outcome in enumerate(outcomes) if outcome.status.state is State.OUTDATED]
     # A replica that does not work goes first, so that a failure costs no replica that works.
-    outdated.sort(key=lambda each: not _is_outdated_and_late(outcomes[each]))
-    for index in sorted(outdated, key=lambda each: _start_order(outcomes[each])):
+    outdated.sort(key=lambda each: not is_outdated_and_late(outcomes[each]))
+    for index in sorted(outdated, key=lambda each: outcomes[each].slot.start_order):
         outcome = outcomes[index]
-        run = outcome.slot.run
+        slot = outcome.slot
         cause = outcome.status.cause
-        if (
-            run is not None
-            and in_progress < max(1, cause.at_a_time)
-            and outcome.status.reason is not Reason.HOST_UNREACHABLE
-            and outcome.status.reason is not Reason.REQUIREMENT
-            and outcome.status.reason is not Reason.APPLICATION_MOVES
-            and not (cause.kind in rounds.EVACUATIONS and application.moving_application)
-        ):
-            outcome = _request_stop(cluster, outcome, [run], cause)
+        is_evacuated = cause.kind in moves.EVACUATIONS
+        if outcome.status.reason or (is_evacuated and application.moving_application):
+            continue
+        has_turn = len(busy) < max(1, cause.at_a_time)
+        if is_evacuated and application.rule.is_spread and not has_turn:
+            unplaced = [each for each in busy if not (each.active_run or each.desired.is_unwanted)]
+            has_turn = not any(_are_related(slot, other) for other in busy)
+            has_turn = has_turn and moves.all_fit(cluster, application, [*unplaced, slot], cause)
+        if has_turn and slot.run is not None:
+            outcome = _request_stop(cluster, outcome, [slot.run], cause)
             result[index] = replace(outcome, status=Status(State.RELOCATING, cause=cause))
-            in_progress += 1
+            busy.append(outcome.slot)
     return result
+
+
+def _are_related(*slots: Slot) -> bool:
+    """Return whether two programs do the same work, or one may wait for the other to start."""
+    first, second = sorted(slots, key=lambda slot: (slot.start_order, slot.requires_depth))
+    is_ordered = first.start_order < second.start_order or second.requires_depth > 0
+    return first.pool == second.pool or (is_ordered and first.rule.required)
 
 
 # --- steps 6 and 7 -------------------------------------------------------------------------

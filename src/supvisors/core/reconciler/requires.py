@@ -81,14 +81,14 @@ def slot_standing(
     """Return the standing of a slot, given the `process_standing` on each host that runs it."""
     slot = outcome.slot
     status = outcome.status
-    if slot.desired.is_surplus:
+    if slot.desired.is_surplus or slot.is_omitted:
         return None  # its application is met without it
     if status.state is State.STOPPING:
         is_final = slot.desired.is_stopped or status.cause.kind in _FINAL_STOPS
         return Standing.DOWN if is_final else Standing.QUEUED
     if status.state is State.WAITING:
         return Standing.QUEUED
-    is_done = slot.rule.wait_exit and slot.run is not None and slot.run.phase is Phase.COMPLETED
+    is_done = slot.rule.completes_once and slot.run and slot.run.phase is Phase.COMPLETED
     # A later stop or `disable` does not undo what the job has done.
     if is_done and status.state in (State.READY, State.STOPPED, State.DISABLED):
         return Standing.MET

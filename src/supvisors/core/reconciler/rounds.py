@@ -11,10 +11,8 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
-from supvisors.core.reconciler import homes
-from supvisors.core.reconciler.apart import Occupancy
+from supvisors.core.reconciler import homes, moves
 from supvisors.core.reconciler.model import (
-    IN_PROGRESS,
     OWN_FAILURES,
     Application,
     Cluster,
@@ -23,24 +21,17 @@ from supvisors.core.reconciler.model import (
     Slot,
     State,
 )
-from supvisors.core.reconciler.observe import is_final, is_superseded
-from supvisors.core.reconciler.placement import place
+from supvisors.core.reconciler.observe import is_superseded
 from supvisors.core.reconciler.status import (
-    HOST_ENDS,
     failure,
-    host_end_cause,
     is_stopped_by_failed_start,
 )
 from supvisors.domain.model import RunningFailureStrategy
 from supvisors.domain.runs import Phase
 
-#: The causes for which all programs leave a host.
-EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
-
 _MEANT_TO_BE_DOWN: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
 )
-_AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 
 
 def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
@@ -128,103 +119,67 @@ def next_record(
         if {each.own_status.state for each in outcomes if each.slot.live_runs} == {State.WAITING}:
             return record  # it is not known yet whether any run has survived the cold start
         record = replace(record, cold_starts=cluster.cold_starts)
-    for cause, is_retry in _rounds(cluster, application, outcomes):
-        record = replace(record, round=record.round + 1, cause=cause)
-        return replace(record, retry_round=record.round, retry_cause=cause) if is_retry else record
-    return record
-
-
-def _rounds(
-    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
-) -> Iterator[tuple[Cause, bool]]:
-    """Yield the reasons to restart a whole application, the most important first.
-
-    Each comes with whether that restart also retries the programs that had failed.
-    """
-    record = application.record
-    runs = [(outcome, run) for outcome in outcomes if (run := outcome.slot.run) is not None]
-    if cluster.ending is not None:
-        if record.cause != cluster.ending and _may_repeat(application, runs):
-            yield cluster.ending, True
-        return
     is_down = not any(
         outcome.slot.live_runs and not is_autostarted(before, outcome.slot)
         for before, outcome in zip(application.slots, outcomes, strict=True)
     )
-    has_run = any(slot.assignment is not None for slot in application.slots)
-    is_cold_start = record.cold_starts != cluster.cold_starts
-    if is_cold_start and is_down and has_run and _may_repeat(application, runs):
-        yield Cause(kind=CauseKind.COLD_START), True
-
-    current = [(o, run) for o, run in runs if not is_superseded(application, o.slot, run)]
-    halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
-    yield from ((c, False) for c in halts if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)
-    halt = latest_halt(outcomes)
-    if halt is None and application.rule.is_colocated:
-        yield from homes.failed_homes(cluster, application, outcomes)
-    for outcome, _ in current:
-        is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
-        if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
-            kind = CauseKind.FAILURE_RESTARTS_APPLICATION
-            yield replace(outcome.own_status.cause, kind=kind), True
-    if halt is None and is_down and not any(map(_has_just_completed, application.slots, outcomes)):
-        yield from _interruptions(cluster, current)
-    if cause := _move(cluster, application, outcomes, is_down=is_down, is_halted=halt is not None):
-        yield cause, False
+    is_halted = latest_halt(outcomes) is not None
+    has_completed = any(map(_has_just_completed, application.slots, outcomes))
+    is_interrupted = is_down and not is_halted and not has_completed
+    restarts = _restarts(cluster, application, outcomes, is_down, is_interrupted)
+    cause = next(restarts, None)
+    is_retry = cause is not None and cause.kind is not CauseKind.FAILURE_STOPS_APPLICATION
+    if cluster.ending is None:
+        moved = moves.next_move(cluster, application, outcomes, is_down=is_interrupted)
+        # A restart chooses the hosts again by itself, but would not avoid a failed home.
+        if moved and (cause is None or moved.cause.kind is CauseKind.HOME_FAILED):
+            record = replace(moved, cold_starts=record.cold_starts)
+            cause = moved.cause
+    if cause is None:
+        return record
+    record = replace(record, round=record.round + 1, cause=cause)
+    return replace(record, retry_round=record.round, retry_cause=cause) if is_retry else record
 
 
-def _move(
+def _restarts(
     cluster: Cluster,
     application: Application,
     outcomes: Sequence[Outcome],
-    *,
     is_down: bool,
-    is_halted: bool,
-) -> Cause | None:
-    """Return the cause for restarting a whole application on other hosts, or None."""
-    if not application.rule.is_colocated:
-        return None if is_down or is_halted else _evacuation(cluster, application, outcomes)
-    if not is_down:
-        return homes.reason_to_leave(cluster, application, outcomes)
-    return None if is_halted else homes.reason_to_repeat_jobs(cluster, application, outcomes)
+    is_interrupted: bool,
+) -> Iterator[Cause]:
+    """Yield the reasons to restart a whole application, the most important first."""
+    record = application.record
+    runs = [(outcome, run) for outcome in outcomes if (run := outcome.slot.run) is not None]
+    if cluster.ending is not None:
+        if record.cause != cluster.ending and _may_repeat(application, runs):
+            yield cluster.ending
+        return
+    has_run = any(slot.assignment is not None for slot in application.slots)
+    is_cold_start = record.cold_starts != cluster.cold_starts
+    if is_cold_start and is_down and has_run and _may_repeat(application, runs):
+        yield Cause(kind=CauseKind.COLD_START)
+
+    current = moves.current_runs(application, outcomes)
+    halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
+    yield from (cause for cause in halts if cause.kind is CauseKind.FAILURE_STOPS_APPLICATION)
+    halt = latest_halt(outcomes)
+    for outcome, _ in current:
+        is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
+        if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
+            yield replace(outcome.own_status.cause, kind=CauseKind.FAILURE_RESTARTS_APPLICATION)
+    for outcome, run in current if is_interrupted else ():
+        # Until the update is over, the init jobs would start on other hosts, or for nothing.
+        is_over = outcome.own_status.reason not in homes.AWAITS_HOST
+        should_run = outcome.own_status.state not in _MEANT_TO_BE_DOWN
+        if run.phase is Phase.STOPPED_BY_UPDATE and is_over and should_run:
+            yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address)
 
 
 def _has_just_completed(before: Slot, outcome: Outcome) -> bool:
     """Return whether a `wait_exit` job has just completed, which is no reason for a restart."""
     is_complete = outcome.own_status.reason is Reason.COMPLETED
     return is_complete and before.rule.wait_exit and bool(before.live_runs)
-
-
-def _interruptions(
-    cluster: Cluster, runs: Sequence[tuple[Outcome, RunRecord]]
-) -> Iterator[tuple[Cause, bool]]:
-    """Yield reasons to restart an application that is down after an update or a host's loss."""
-    for outcome, run in runs:
-        # Until the update is over, the init jobs would start on other hosts, or for nothing.
-        is_over = outcome.own_status.reason not in _AWAITING_HOST
-        should_run = outcome.own_status.state not in _MEANT_TO_BE_DOWN
-        if run.phase is Phase.STOPPED_BY_UPDATE and is_over and should_run:
-            yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address), True
-    if any(_restarts_in_place(cluster, outcome, run) for outcome, run in runs):
-        return
-    for outcome, run in runs:
-        is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
-        is_restarted = outcome.own_status.state is State.STARTABLE and is_final(outcome.slot, run)
-        if is_ended_by_host and is_restarted:
-            yield host_end_cause(cluster, outcome.slot, run), False
-
-
-def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bool:
-    """Return whether a crashed program will start again on a host that has not been lost.
-
-    Such a program is only down for a moment, so its application has not lost its last process.
-    """
-    host = cluster.host(run.address)
-    status = outcome.own_status
-    is_due = status.state in IN_PROGRESS or status.reason is Reason.BACK_OFF
-    is_repaired = is_due and status.cause.kind in (CauseKind.CRASH, CauseKind.AUTORESTART)
-    is_available = host.accepts_starts and host.drain is None
-    return is_repaired and is_available and host.incarnation == run.incarnation
 
 
 def is_autostarted(before: Slot, observed: Slot) -> bool:
@@ -260,36 +215,3 @@ def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecor
 def _is_stopped_with_cluster(run: RunRecord) -> bool:
     cause = run.stop_requested
     return cause is not None and cause.kind is CauseKind.CLUSTER_END
-
-
-def _evacuation(
-    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
-) -> Cause | None:
-    """Return the cause for moving a whole application to other hosts, or None.
-
-    It moves as a whole only if all its running programs must leave their hosts, and all of them fit
-    elsewhere.
-    """
-    live = [outcome.own_status for outcome in outcomes if outcome.slot.live_runs]
-    if (
-        application.moving_application
-        or not all(each.state is State.OUTDATED and each.cause.kind in EVACUATIONS for each in live)
-        or any(outcome.own_status.state in IN_PROGRESS for outcome in outcomes)
-    ):
-        return None
-    cause = live[0].cause
-    hosts = dict(cluster.hosts)
-    planned = replace(cluster, hosts=hosts)
-    occupancy = Occupancy(cluster, (outcome.slot for outcome in outcomes))
-    for outcome in outcomes:
-        slot = outcome.slot
-        is_repeated = outcome.own_status.reason is Reason.COMPLETED and slot.rule.start_sequence > 0
-        if not (slot.live_runs or is_repeated):
-            continue
-        name = place(planned, application, occupancy.apply(slot), cause)
-        if name is None or slot.desired.is_disabled:
-            return None
-        if slot.live_runs:
-            hosts[name] = hosts[name].with_runs(slot.rule, 1)
-            occupancy.add(slot, name)
-    return cause

@@ -71,7 +71,7 @@ _GONE: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostState.SHUT_
 
 def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
     """Return a program's status, ignoring the other programs."""
-    status = _status_of_runs(cluster, application, slot)
+    status = status_of_runs(cluster, application, slot) or _due_status(cluster, application, slot)
     hosts = [run.address for run in slot.live_runs]
     is_ending = hosts and all(cluster.host(name).is_shutting_down for name in hosts)
     if not is_ending or status.state not in _INTERRUPTED_BY_SHUTDOWN:
@@ -80,8 +80,8 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
     return Status(State.RELOCATING, Reason.HOST_SHUT_DOWN, hosts[0], cause, status.deadline_s)
 
 
-def _status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> Status:
-    """Return the status that follows from a program's records. The first matching case decides."""
+def status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
+    """Return the status that follows from a program's records, or None if it needs a new run."""
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
         is_enforced = application.is_managed or _has_overtaken_start(slot)
@@ -98,7 +98,7 @@ def _status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> S
     if run is not None and _is_complete(application, slot, run):
         return Status(State.READY, Reason.COMPLETED, run.address, run.cause)
     if run is not None and slot.live_runs:
-        restart = _restart_cause(application, slot, run)
+        restart = restart_cause(application, slot, run)
         # A rolling restart that overrides an ordered one does not release the stops that wait.
         is_ordered = (restart is not None and not restart.at_a_time) or (
             run.stop_requested is not None
@@ -181,7 +181,7 @@ def _until_overdue(cluster: Cluster, slot: Slot, state: State, cause: Cause) -> 
 def _active_status(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
 ) -> Status:
-    restart = _restart_cause(application, slot, run)
+    restart = restart_cause(application, slot, run)
     if restart is not None and not restart.at_a_time:
         return Status(State.STOPPING, cause=restart)
     if slot.is_ready(run):
@@ -200,7 +200,7 @@ def _replacement_status(
     cluster: Cluster, application: Application, slot: Slot, run: RunRecord
 ) -> Status:
     """Return OUTDATED if a run must be replaced and can be, and otherwise READY."""
-    restart = _restart_cause(application, slot, run)
+    restart = restart_cause(application, slot, run)
     cause = restart or relocation_cause(cluster, application, slot, run)
     if cause is None and run.skipped_for:
         reason = Reason.ROLLING_RESTART_FAILED
@@ -211,12 +211,19 @@ def _replacement_status(
     if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
         local = local_host(cluster, application, slot, cause)
         return Status(State.READY, Reason.NO_HOST_FITS, local, cause)
+    return delayed_replacement(cluster, slot, run, cause) or Status(State.OUTDATED, cause=cause)
+
+
+def delayed_replacement(
+    cluster: Cluster, slot: Slot, run: RunRecord, cause: Cause
+) -> Status | None:
+    """Return the status of a run that must be replaced but cannot be stopped now, or None."""
     if (unmet := slot.first_unmet) is not None:  # it could not start again, so it keeps running
         state = State.OUTDATED if unmet.is_expected else State.READY
         return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
     if cluster.host(run.address).state is not HostState.REPORTING:
         return Status(State.OUTDATED, Reason.HOST_UNREACHABLE, run.address, cause)
-    return Status(State.OUTDATED, cause=cause)
+    return None
 
 
 def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
@@ -242,7 +249,8 @@ def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
     return Status(State.STARTING, cause=run.cause, deadline_s=deadline_s)
 
 
-def _restart_cause(application: Application, slot: Slot, run: RunRecord) -> Cause | None:
+def restart_cause(application: Application, slot: Slot, run: RunRecord) -> Cause | None:
+    """Return the round or the restart command that replaces a run, or None."""
     if run.round < application.record.round:
         return application.record.cause
     return slot.desired.restart if is_superseded(application, slot, run) else None
@@ -285,8 +293,8 @@ def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
         return False
     if slot.rule.start_sequence <= 0:
         return is_final(slot, run)
-    # An init job is repeated only by a restart, or by a manual start whose run may have been lost.
-    is_repeatable = not slot.rule.wait_exit or unreported_start(slot) is not None
+    # A job is repeated only by a restart, or by a manual start whose run may have been lost.
+    is_repeatable = not slot.rule.completes_once or unreported_start(slot) is not None
     is_requested = is_repeatable and not is_final(slot, run)
     return not is_requested and not is_superseded(application, slot, run)
 
@@ -346,7 +354,7 @@ def _has_crashed(run: RunRecord) -> bool:
     return run.stop_requested.strategy == ConciliationStrategy.RUNNING_FAILURE
 
 
-def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
+def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
     run = slot.run
     if run is not None and not application.is_managed:
         is_served = run.generation >= slot.desired.generation and run.phase is not Phase.CANCELLED
@@ -357,44 +365,44 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     failed = failure(cluster, application, slot)
     if run is not None and failed is not None and not _is_repaired(slot, run, failed):
         return Status(State.FAILED, failed, run.address, run.cause)
-    attempt = next_attempt(cluster, application, slot)
     status = _awaiting_report(cluster, unreported_start(slot))
     if status is None and run is not None:
-        status = _previous_run_status(cluster, slot, attempt)
-    if status is not None and status.reason is not Reason.BACK_OFF:
-        return replace(status, cause=attempt.cause)
-    due = _due_status(cluster, application, slot, attempt, failed)
+        status = _previous_run_status(cluster, slot, run)
+    return status and replace(status, cause=start_cause(cluster, application, slot))
+
+
+def _due_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
+    """Return the status of a program that needs a new run, which depends on the hosts that fit."""
+    if slot.is_omitted and slot.home and cluster.host(slot.home[0]).state is HostState.REPORTING:
+        return Status(State.ABSENT, Reason.PROGRAM_REMOVED, slot.home[0])
+    attempt = next_attempt(cluster, application, slot)
+    if _restarts_application(cluster, application, slot, attempt):
+        status = Status(State.WAITING, Reason.APPLICATION_RESTARTS)
+    elif attempt.host is not None:
+        status = Status(State.STARTABLE)
+    else:
+        local = local_host(cluster, application, slot, attempt.cause)
+        status = _unplaced_status(cluster, slot, attempt, local)
+    paused = slot.run and _back_off_status(cluster, slot, slot.run, attempt)
     # Each agent times a back-off by itself, so its end alone must not make a program FATAL.
-    if status is None or due.state is State.UNSCHEDULABLE:
-        return due
+    if paused and not (paused.reason is Reason.BACK_OFF and status.state is State.UNSCHEDULABLE):
+        status = paused
     return replace(status, cause=attempt.cause)
 
 
-def _due_status(
-    cluster: Cluster, application: Application, slot: Slot, attempt: Attempt, failed: Reason | None
-) -> Status:
-    """Return the status of a program that is down, once nothing delays its next start."""
-    run = slot.run
-    # After a shutdown or with `apart`, a program that fits nowhere waits and disturbs no other.
-    may_wait = failed is Reason.HOST_SHUT_DOWN or slot.rule.apart
-    can_restart = failed and (attempt.host is not None or not may_wait)
-    if run is not None and can_restart and _restarts_application(cluster, application, slot, run):
-        return Status(State.WAITING, Reason.APPLICATION_RESTARTS, cause=attempt.cause)
-    if attempt.host is not None:
-        return Status(State.STARTABLE, cause=attempt.cause)
-    local = local_host(cluster, application, slot, attempt.cause)
-    return replace(_unplaced_status(cluster, slot, attempt, local), cause=attempt.cause)
-
-
 def _restarts_application(
-    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+    cluster: Cluster, application: Application, slot: Slot, attempt: Attempt
 ) -> bool:
-    """Return whether the failure of a run has yet to restart its application."""
+    """Return whether the failure of a program's last run has yet to restart its application."""
+    run = slot.run
     strategy = slot.rule.running_failure_strategy
+    if run is None or slot.rule.wait_exit or strategy != RunningFailureStrategy.RESTART_APPLICATION:
+        return False
+    failed = failure(cluster, application, slot)
+    # After a shutdown or with `apart`, a program that fits nowhere waits and disturbs no other.
+    waits = attempt.host is None and (failed is Reason.HOST_SHUT_DOWN or slot.rule.apart)
     is_due = run.round == application.record.round and not cluster.predates_rules(run)
-    return (
-        is_due and slot.rule.is_service and strategy is RunningFailureStrategy.RESTART_APPLICATION
-    )
+    return failed is not None and is_due and not waits
 
 
 def _is_repaired(slot: Slot, run: RunRecord, failed: Reason) -> bool:
@@ -424,10 +432,8 @@ def _awaiting_report(cluster: Cluster, name: str | None) -> Status | None:
     return Status(State.WAITING if is_late else State.FAILED, Reason.HOST_UNREACHABLE, name)
 
 
-def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status | None:
+def _previous_run_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status | None:
     """Return a waiting or failed status if a program's last run delays or forbids a new start."""
-    assert slot.assignment is not None, "the caller has checked that there was a run"
-    run = slot.assignment.run
     host = cluster.host(run.address)
     is_updating = run.phase is Phase.STOPPED_BY_UPDATE
     may_be_running = run.is_presumed and not run.self_fence_s
@@ -445,7 +451,7 @@ def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Stat
         pause_s = REJECTION_PAUSE_S
     if cluster.now_s < slot.changed_s + pause_s:
         return Status(State.WAITING, reason, run.address, deadline_s=slot.changed_s + pause_s)
-    return _back_off_status(cluster, slot, run, attempt)
+    return None
 
 
 def _back_off_status(
@@ -465,6 +471,13 @@ def _back_off_status(
     return None
 
 
+def is_removed(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether no host defines a program. Under `failover`, a lost host does not count."""
+    if slot.rule.has_failover and slot.candidates:
+        return all(cluster.host(name).is_gone for name in slot.candidates)
+    return not slot.candidates and not slot.is_only_on_excluded_hosts
+
+
 def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str) -> Status:
     """Return the status of a program that no host fits. `local` is the result of `local_host`."""
     obstacles = {
@@ -475,8 +488,7 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str)
     if Obstacle.LATE in obstacles and not attempt.is_given_up:
         return Status(State.WAITING, Reason.HOST_UNREACHABLE, obstacles[Obstacle.LATE])
     host = slot.replica or (slot.run.address if slot.run is not None else "")
-    is_removed = not slot.candidates and not slot.is_only_on_excluded_hosts
-    if is_removed and cluster.host(host).state is HostState.REPORTING:
+    if is_removed(cluster, slot) and cluster.host(host).state is HostState.REPORTING:
         return Status(State.ABSENT, Reason.PROGRAM_REMOVED, host)
     if slot.replica and (not obstacles or Obstacle.UNAVAILABLE in obstacles):
         return Status(State.ABSENT, Reason.HOST_UNREACHABLE, host)
@@ -520,13 +532,11 @@ class Attempt:
 
 def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
     """Return why, when and on which host a program that is down would start."""
-    cause = _start_cause(cluster, application, slot)
+    cause = start_cause(cluster, application, slot)
     assignment = slot.assignment
-    run = slot.run
     if (
         assignment is None
-        or run is None
-        or run.generation < slot.desired.generation
+        or (run := assignment.run).generation < slot.desired.generation
         or run.phase is Phase.STOPPED_BY_UPDATE  # the new configuration may work
     ):
         return Attempt(cause, place(cluster, application, slot, cause))
@@ -549,12 +559,13 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         is_given_up = False
         if not _has_crashed(run):
             is_counted = True
-            shortest_s = BACK_OFF_S[1]  # so that a waiting command sees the failure
+            # There is always a pause, so that a waiting command sees the failure.
+            shortest_s = max(BACK_OFF_S[1], min(application.record.pause_s, BACK_OFF_S[-1]))
 
     attempts = assignment.restart_attempts + is_counted
     # While its application restarts for another reason, the later programs wait for this one.
     is_alone = run.round >= application.record.retry_round
-    pause_s = _back_off_s(application, slot, attempts) if is_counted and is_alone else 0.0
+    pause_s = _back_off_s(slot, attempts) if is_counted and is_alone else 0.0
     pause_s = max(pause_s, shortest_s)
     is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
     unhealthy_hosts = assignment.unhealthy_hosts
@@ -562,7 +573,8 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     if is_exhausted and run.address not in unhealthy_hosts:
         unhealthy_hosts += (run.address,)
     has_exited = _has_crashed(run) or run.phase is Phase.RESTART_DUE
-    failures = run.failures if host == run.address and has_exited else 0
+    is_continued = host == run.address and has_exited and run.failures < HOST_FAILURES_MAX
+    failures = run.failures if is_continued else 0
     return Attempt(
         cause,
         host,
@@ -571,37 +583,29 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         unhealthy_hosts,
         is_counted,
         is_given_up,
-        pause_s,
+        # After a move, a pause would prolong the outage of the programs that start later.
+        0.0 if slot.home and run.round < application.record.round else pause_s,
         is_retry=pause_s > 0 or is_still_failing,
-        failures=_initial_failures(failures, is_unhealthy_there=host in unhealthy_hosts),
+        # The maximum makes the host leave an UNHEALTHY process alone.
+        failures=HOST_FAILURES_MAX if host in unhealthy_hosts else failures,
     )
 
 
-def _back_off_s(application: Application, slot: Slot, attempts: int) -> float:
-    rule = slot.rule
-    restarts_others = rule.running_failure_strategy is RunningFailureStrategy.RESTART_APPLICATION
-    moves_others = application.rule.is_colocated and rule.required
-    if attempts > SLOW_AFTER_ATTEMPTS and (restarts_others or moves_others):
+def _back_off_s(slot: Slot, attempts: int) -> float:
+    strategy = slot.rule.running_failure_strategy
+    if attempts > SLOW_AFTER_ATTEMPTS and strategy is RunningFailureStrategy.RESTART_APPLICATION:
         return SLOW_BACK_OFF_S
     return BACK_OFF_S[min(attempts, len(BACK_OFF_S)) - 1]
 
 
-def _initial_failures(failures: int, *, is_unhealthy_there: bool) -> int:
-    """Return `RunCommand.failures`. The maximum makes the host leave an UNHEALTHY process alone."""
-    if is_unhealthy_there:
-        return HOST_FAILURES_MAX
-    return failures if failures < HOST_FAILURES_MAX else 0
+def has_failed_on_host(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a start has failed, or a program has crashed three times in a row."""
+    keeps_crashing = _has_crashed(run) and run.failures >= HOST_FAILURES_MAX
+    return run.phase is Phase.START_FAILED or (keeps_crashing and slot.rule.is_restarted)
 
 
-def must_leave_host(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a run has failed in such a way that the next one should use another host."""
-    if run.phase is Phase.START_FAILED:
-        return True
-    is_exhausted = slot.rule.wait_exit or run.failures >= HOST_FAILURES_MAX
-    return slot.rule.is_restarted and _has_crashed(run) and is_exhausted
-
-
-def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Cause:
+def start_cause(cluster: Cluster, application: Application, slot: Slot) -> Cause:
+    """Return why a program that is down would start."""
     desired = slot.desired
     record = application.record
     run = slot.run
@@ -677,7 +681,7 @@ def hosts_to_avoid(slot: Slot, cause: Cause) -> tuple[str, ...]:
     has_failed = _has_crashed(run) or run.phase in (Phase.START_FAILED, Phase.RESTART_DUE)
     if run.cause != cause and not (has_failed and slot.rule.is_restarted):
         return ()
-    if must_leave_host(slot, run):
+    if has_failed_on_host(slot, run):
         return (*(name for name in assignment.failed_hosts if name != run.address), run.address)
     # A program that has returned to its drained host must not try the same hosts again.
     is_kept = has_failed or cause.kind is CauseKind.DRAIN or not run.has_started
