@@ -449,7 +449,7 @@ def _start(
     for index, outcome in sorted(startable, key=lambda each: _placement_order(each[1].slot)):
         slot = occupancy.apply(outcome.slot)
         attempt = next_attempt(planned, application, slot)
-        if attempt.host is None:
+        if attempt.host is None or cluster.now_s < slot.changed_s + attempt.pause_s:
             continue  # another slot has just taken its place, which the next call will show
         host = planned.host(attempt.host)
         reserve = pending_reserve(slot, attempt.cause)
