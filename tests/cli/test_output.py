@@ -124,6 +124,7 @@ def test_control_characters_from_any_source_are_escaped_on_a_terminal(tmp_path: 
         "apply_rules": {
             "source": CLEAR,
             "changes": [CLEAR],
+            "moves": [CLEAR],
             "warnings": [],
             "digest": "",
             "previous_digest": "",

@@ -146,8 +146,8 @@ def test_apply_fails_with_the_location_of_an_invalid_rule(tmp_path: Path) -> Non
 def test_apply_prints_each_change_on_its_own_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    body = {"source": "r.xml", "digest": "b", "previous_digest": "a"}
+    body = {"source": "r.xml", "digest": "b", "previous_digest": "a", "moves": ["three"]}
     stub = Stub(apply_rules={**body, "changes": ["one", "two\nlines"], "warnings": []})
     with serving(stub, tmp_path) as conf:
         apply_rules(dry_run=True, conf=conf)
-    assert capsys.readouterr().out.splitlines()[1:3] == ["one", "two␊lines"]
+    assert capsys.readouterr().out.splitlines()[1:4] == ["one", "two␊lines", "three"]

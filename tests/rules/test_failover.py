@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from supvisors.domain.model import Distribution, RunningFailureStrategy, StartingStrategy
+from supvisors.domain.runs import ProgramKind
 from supvisors.plugin.failover_rules import read_group_rules
 from supvisors.rules import lint_rules
 from supvisors.rules.changes import changes
+from supvisors.rules.summary import describe_moves
 from supvisors.runtime.run_tracker import RunTracker
 from tests.rules.harness import book, errors_of, in_application, warnings
 
@@ -18,7 +20,7 @@ SPREAD = "<failover>spread</failover>"
 
 
 @pytest.mark.parametrize("element", [TOGETHER, SPREAD])
-def test_failover_makes_listed_and_unlisted_programs_required_services(element: str) -> None:
+def test_failover_makes_listed_and_unlisted_programs_optional_services(element: str) -> None:
     rules = book(in_application(f'{element}<program name="web"/>'))
     application = rules.application("shop")
     assert application.start_sequence == 1
@@ -26,7 +28,7 @@ def test_failover_makes_listed_and_unlisted_programs_required_services(element: 
     assert (application.starting_strategy is StartingStrategy.LESS_LOADED) == (element == SPREAD)
     rule = rules.process("shop", "web")
     assert rule == rules.process("shop", "unlisted")
-    assert (rule.start_sequence, rule.required, rule.keeps_running) == (1, True, True)
+    assert (rule.start_sequence, rule.required, rule.keeps_running) == (1, False, True)
     assert rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS
     assert not lint_rules(book(in_application(element)), {"shop": ["web"]}, {}, None)
 
@@ -50,6 +52,38 @@ def test_explicit_elements_override_failover_at_every_level(element: str) -> Non
     assert (job.required, job.keeps_running) == (True, False)
     assert (tool.required, tool.keeps_running) == (False, False)
     assert (other.is_restarted, other.addresses) == (False, ("alpha", "beta"))
+
+
+def test_failover_requires_only_the_programs_that_others_depend_on() -> None:
+    rules = book(f"""<root><application name="shop">{TOGETHER}
+        <program name="ready"><readiness tcp="80"/></program>
+        <program name="alive"><liveness tcp="80"/></program>
+        <program name="job"><wait_exit>true</wait_exit></program>
+        <program name="early"><start_sequence>1</start_sequence></program>
+        <program name="last"><start_sequence>2</start_sequence><requires>:db</requires></program>
+        <program name="limited"><memory_limit>1GB</memory_limit></program>
+        <program name="waived"><required>false</required><liveness tcp="80"/></program>
+      </application>
+      <application name="mail">{SPREAD}<requires>shop:queue</requires></application></root>""")
+    for name in ("ready", "alive", "job", "early", "db", "queue"):
+        assert rules.process("shop", name).required, name
+    for name in ("last", "limited", "waived", "unlisted"):
+        assert not rules.process("shop", name).required, name
+    assert rules.process("shop", "unlisted").for_kind(ProgramKind.FLOATING_ADDRESS).required
+    assert not rules.process("shop", "waived").for_kind(ProgramKind.FLOATING_ADDRESS).required
+
+
+def test_summary_names_what_moves_an_application_and_recommends_a_missing_check() -> None:
+    kinds = dict.fromkeys(("shop:web", "shop:worker", "shop:flower", "a:b"), ProgramKind.SERVER)
+    checked = book(in_application(f'{TOGETHER}<program name="web"><liveness tcp="80"/></program>'))
+    assert describe_moves(checked, kinds) == [
+        "shop moves if its host fails or if web fails its check. "
+        "flower and worker are restarted in place."
+    ]
+    kinds["shop:ip"] = ProgramKind.FLOATING_ADDRESS
+    (unchecked,) = describe_moves(book(in_application(TOGETHER)), kinds)
+    assert "if ip keeps failing" in unchecked
+    assert "<liveness>" in unchecked
 
 
 def test_explicit_distribution_overrides_together() -> None:

@@ -600,12 +600,14 @@ class RulesBody(TypedDict):
 
     `hosts` is empty for a dry run. Otherwise each host is `applied`, `pending` (it has not
     confirmed the rules yet) or `away` (it is not RUNNING, and gets them when it returns).
+    `moves` describes, for people, what moves each application that has `failover`.
     """
 
     source: str
     digest: str
     previous_digest: str
     changes: list[str]
+    moves: list[str]
     warnings: list[str]
     hosts: dict[str, str]
 

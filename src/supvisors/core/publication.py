@@ -139,7 +139,10 @@ class StatusPublisher:
         if process.status is not None and process.infos:
             progress = self._progress.get(process.namespec, NO_PROGRESS)
             share = share_of(
-                process.status, process.rule, progress, has_failed_check=process.failed_checks > 0
+                process.status,
+                process.effective_rule,
+                progress,
+                has_failed_check=process.failed_checks > 0,
             )
             if formula and (process.is_ready or not progress.is_spare):
                 value = process.is_ready or has_exited_as_expected(process.status, progress)

@@ -27,6 +27,7 @@ from supvisors.core.view import ProcessExplanation, SlotStatus
 from supvisors.domain.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
+from supvisors.rules.cluster_rules import ClusterRules
 
 #: The names of the cluster's processes, by application.
 ProcessNames = Mapping[str, Sequence[str]]
@@ -87,7 +88,7 @@ class CheckedRules:
     """
 
     record: RulesRecord
-    rules: RuleBook
+    rules: ClusterRules
     previous_digest: str
     changes: list[str]
     warnings: list[str]

@@ -20,6 +20,7 @@ from supvisors.core.protocol.messages import Request
 from supvisors.core.rulebook import RuleBook, is_automatic
 from supvisors.core.view import HELD
 from supvisors.domain.model import Distribution, ProcessStatus
+from supvisors.rules.summary import describe_moves
 
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
@@ -38,11 +39,13 @@ def apply_rules(
     else:
         checked = checker.check_local_file(_processes(context))
         source = f"{checked.record.file} on {context.view.local}"
+    kinds = {each.info.namespec: each.info.kind for each in context.view.infos}
     body = RulesBody(
         source=source,
         digest=checked.record.digest,
         previous_digest=checked.previous_digest,
         changes=checked.changes,
+        moves=describe_moves(checked.rules, kinds),
         warnings=[*checked.warnings, *_effects(context, checked.rules)],
         hosts={},
     )

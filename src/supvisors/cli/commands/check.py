@@ -106,6 +106,8 @@ def _print_lines(reading: ParsedConf, examination: ConfFindings) -> None:
     if settings is None or not examination.is_valid:
         console.print(Text(f"{reading.file}: {summarize_findings(examination.findings)}", "bold"))
         return
+    for line in examination.moves:
+        console.print(Text(concealed(line)))
     groups = ", ".join(reading.processes) or "none"
     programs = sum(map(len, reading.processes.values()))
     console.print(

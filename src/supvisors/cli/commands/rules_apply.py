@@ -117,6 +117,7 @@ def _read_valid(files: list[str], reading: ParsedConf | None) -> str:
 
 def _preview(body: RulesBody) -> str:
     lines = [f"rules from {body['source']}:", *(body["changes"] or ["no rule changes"])]
+    lines += body["moves"]
     lines += (f"warning: {warning}" for warning in body["warnings"])
     lines.append(f"digest: {body['previous_digest'] or 'none'} -> {body['digest']}")
     return "\n".join(map(printable, lines))

@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.setup.failover import FailoverGap, failover_gaps
+from supvisors.cli.setup.floating_ip import stored_rules
 from supvisors.cli.setup.http_server import check_http_server
 from supvisors.cli.setup.interpreter import Outcome, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
@@ -23,7 +24,10 @@ from supvisors.config import ConfigProblem, Settings
 from supvisors.config.classic import as_written
 from supvisors.domain.model import Topology
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
+from supvisors.plugin.program_kind import kind_of
 from supvisors.plugin.rpc import access
+from supvisors.rules import ClusterRules
+from supvisors.rules.summary import describe_moves
 
 RPC_SECTION: Final = f"rpcinterface:{SECTION}"
 FACTORY_LINE: Final = f"{FACTORY_OPTION} = {FACTORY}"
@@ -71,6 +75,7 @@ class ConfFindings:
         interpreter: whether supervisord's Python can run Supvisors.
         failover_gaps: the programs that would not fail over. Their notes are among the findings.
         managed: this host's groups that the rules manage, sorted.
+        moves: what moves each of those that has `failover`, in words.
     """
 
     findings: tuple[Finding, ...]
@@ -78,6 +83,7 @@ class ConfFindings:
     interpreter: Outcome
     failover_gaps: tuple[FailoverGap, ...] = ()
     managed: tuple[str, ...] = ()
+    moves: tuple[str, ...] = ()
 
     @property
     def is_valid(self) -> bool:
@@ -91,7 +97,7 @@ def examine(reading: ParsedConf) -> ConfFindings:
     infos: list[ConfigProblem] = []
     settings = None
     gaps: list[FailoverGap] = []
-    managed: list[str] = []
+    rules = ClusterRules()
     if reading.parser is not None:
         reported = {(fault.section, fault.option) for fault in faults}
         faults += [
@@ -109,8 +115,8 @@ def examine(reading: ParsedConf) -> ConfFindings:
             *_witness_note(reading, settings),
         ]
         if settings is not None and section.rules is not None:
-            gaps = failover_gaps(reading, settings, section.rules)
-            managed = sorted(filter(section.rules.is_managed, reading.processes))
+            rules = section.rules
+            gaps = failover_gaps(reading, settings, rules)
         has_peers = settings is not None and len(settings.addresses) > 1
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
@@ -133,8 +139,16 @@ def examine(reading: ParsedConf) -> ConfFindings:
         settings,
         interpreter.outcome,
         tuple(gaps),
-        tuple(managed),
+        tuple(sorted(filter(rules.is_managed, reading.processes))),
+        _moves(reading, settings, rules),
     )
+
+
+def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) -> tuple[str, ...]:
+    """Describe the moves under the cluster's stored rules, or else under those of the file."""
+    stored = stored_rules(settings.state_dir) if settings is not None else None
+    kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
+    return tuple(describe_moves(stored or rules, kinds))
 
 
 def _findings(

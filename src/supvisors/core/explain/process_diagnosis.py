@@ -8,12 +8,13 @@ warnings, such as a failover in progress; they only inform the health status and
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.explain import remedies
 from supvisors.core.explain.diagnosis import dead_supervisord, format_duration
-from supvisors.core.explain.progress import is_missing_replica
+from supvisors.core.explain.progress import is_left_out, is_missing_replica
 from supvisors.core.findings import Action, Finding, ProblemCause, action
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.slots import application_of
@@ -27,6 +28,7 @@ from supvisors.core.reconciler.model import (
     Reason,
     State,
 )
+from supvisors.core.reconciler.status import is_removed
 from supvisors.core.rulebook import is_automatic
 from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
@@ -47,6 +49,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice
 from supvisors.domain.patterns import OWN_GROUPS
+from supvisors.domain.runs import ProgramKind
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
@@ -134,6 +137,42 @@ class ProcessDiagnosis:
             commands: the operators' commands that still apply.
             down_hosts: the hosts that are down, except those marked as switched off.
         """
+        serving = cache(self._serving_pools)
+        for finding in self._of_suspects(commands, down_hosts):
+            process = self._processes.find(finding.namespec)
+            is_out = finding.is_down or finding.is_moving or finding.cause is ProblemCause.UNHEALTHY
+            if process is not None and is_out and process.rule.has_failover:
+                yield self._under_failover(finding, process, serving(process.group))
+            else:
+                yield finding
+        yield from sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
+        yield from self._unreachable()
+        yield from self._splits()
+
+    def _serving_pools(self, application: str) -> set[str]:
+        """Return `Slot.pool` for each process that works. A floating address serves nothing."""
+        return {
+            slot.pool
+            for process in self._processes.members(application)
+            if process.is_ready
+            for slot in (outcome.slot for outcome in self._views.outcomes(process.namespec))
+            if not slot.rule.wait_exit and slot.kind is not ProgramKind.FLOATING_ADDRESS
+        }
+
+    def _under_failover(self, finding: Finding, process: Process, serving: set[str]) -> Finding:
+        """Correct the impact of a process that does not serve, given those that do."""
+        rule = self._processes.rule_of(process.group)
+        if rule.operational_status:
+            return finding
+        if not serving:
+            return finding._replace(impact=HealthLevel.DOWN)
+        pools = {outcome.slot.pool for outcome in self._views.outcomes(process.namespec)}
+        is_covered = rule.is_spread and pools & serving
+        return finding._replace(impact=HealthLevel.DEGRADED) if is_covered else finding
+
+    def _of_suspects(
+        self, commands: Sequence[Intent], down_hosts: Collection[str]
+    ) -> Iterator[Finding]:
         applications = {each.application_name: each for each in self._publisher.applications()}
         cluster = self._views.cluster()
         intents = {(each.name, each.address): each for each in commands if each.kind == "process"}
@@ -153,7 +192,9 @@ class ProcessDiagnosis:
             held = intent if intent is not None and intent.wanted in HELD else None
             yield from _failed_checks(cluster, process, outcomes) if process.failed_checks else ()
             down = None
-            if process.in_conflict:
+            if any(map(is_left_out, outcomes)):
+                yield from _left_out(cluster, process, outcomes[0])
+            elif process.in_conflict:
                 yield self._conflict(cluster, process)
             elif process.present and not _is_only_retrying(outcomes):
                 yield from self._running(cluster, process, outcomes, is_held=held is not None)
@@ -168,9 +209,6 @@ class ProcessDiagnosis:
             elif down is not None:
                 yield down
         yield from (Finding(_still_running(why, copies)) for why, copies in unstopped.items())
-        yield from sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
-        yield from self._unreachable()
-        yield from self._splits()
 
     def _unreachable(self) -> Iterator[Finding]:
         """Yield a finding for each copy whose state is only the last one that its host reported."""
@@ -262,7 +300,7 @@ class ProcessDiagnosis:
 
     def _impact(self, process: Process, application: ApplicationStatus | None) -> HealthLevel:
         """Return the health status of an application while one of its processes does not serve."""
-        is_required = process.managed and process.rule.required
+        is_required = process.managed and process.effective_rule.required
         if self._processes.rule_of(process.group).operational_status:
             is_required = application is not None and application.major_failure
         return HealthLevel.DOWN if is_required else HealthLevel.DEGRADED
@@ -275,7 +313,7 @@ class ProcessDiagnosis:
         """
         rule = outcome.slot.rule
         application = self._processes.rule_of(application_of(outcome.slot.namespec))
-        is_server = rule.required and rule.start_sequence > 0 and not rule.wait_exit
+        is_server = rule.required and rule.start_sequence > 0 and not rule.completes_once
         has_exited = outcome.status.reason is Reason.COMPLETED
         return has_exited and is_server and not application.operational_status
 
@@ -493,7 +531,7 @@ class ProcessDiagnosis:
         info = process.infos[address]
         reported = f"{history.why(info)}, on {address.name}"
         # Hosts that its rule does not allow may still have it, so that it is still listed.
-        is_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
+        was_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
         is_absent = all(each.status.state is State.ABSENT for each in outcomes)
         is_fatal = process.status.state is ProcessState.FATAL
         for outcome in outcomes if process.managed else ():
@@ -504,7 +542,7 @@ class ProcessDiagnosis:
                 return f"{reported}. Not restarted {policy}", fix
             is_in_sequence = process.rule.start_sequence > 0
             if (
-                is_removed
+                was_removed
                 or state in FAILURES
                 or state in (State.STARTABLE, State.WAITING)
                 or (reason is Reason.HOST_DRAINED and is_absent)
@@ -573,6 +611,17 @@ def _keeps_failing(name: str, host: str = "") -> Notice:
         f"run 'supvisors why {name}' to see the last error and the time of the next attempt",
         host,
     )
+
+
+def _left_out(cluster: Cluster, process: Process, outcome: Outcome) -> Iterator[Finding]:
+    """Yield a warning if an application runs without a program that it may still need."""
+    slot = outcome.slot
+    if not slot.program and (process.forced or not is_removed(cluster, slot)):
+        name = slot.namespec
+        host = outcome.status.subject
+        title = f"{name} does not run, because {host} does not define it"
+        fix = f"add it on {host} or remove it on all hosts, and run 'supvisors cluster update'"
+        yield Finding(Notice("program_not_defined", title, fix, host, f"process:{name}"))
 
 
 def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:

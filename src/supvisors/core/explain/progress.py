@@ -198,7 +198,7 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
     elif slot.replica and status.reason in _UNPROVEN and slot.run and slot.run.has_started:
         yield _Mark.NOT_READY
     is_scaling = status.cause.kind is CauseKind.SCALE and status.state in IN_PROGRESS
-    if is_scaling or slot.desired.is_surplus:
+    if is_scaling or slot.desired.is_surplus or is_left_out(outcome):
         yield _Mark.SPARE
     elif is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
@@ -212,6 +212,12 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         or status.reason is Reason.START_OVERDUE
     ):
         yield _Mark.FATAL
+
+
+def is_left_out(outcome: Outcome) -> bool:
+    """Return whether an application with `failover` does without a program that its host lacks."""
+    is_single = outcome.slot.rule.has_failover and not outcome.slot.replica
+    return is_single and outcome.status.reason is Reason.PROGRAM_REMOVED
 
 
 def is_missing_replica(outcome: Outcome) -> bool:

@@ -296,7 +296,7 @@ class Views:
         return ProcessExplanation(
             process.status,
             process.managed,
-            process.rule,
+            process.effective_rule,
             self._processes.rule_of(process.group),
             self._program_intent(process),
             next(retried, process.decision) if process.decision else next(blocked, ""),

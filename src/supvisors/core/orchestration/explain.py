@@ -16,6 +16,7 @@ from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES, RESTART_IN
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
+    RETRIES,
     Cluster,
     HostState,
     Outcome,
@@ -139,6 +140,10 @@ _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
 _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
+_MOVES_APPLICATION: Final = (
+    ". It is required, so its application tries each other host once, and again after a pause"
+)
+_RETRIED_IN_PLACE: Final = ". It is not required, so the programs that work stay where they are"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
@@ -360,6 +365,10 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         text = _ENDED
     elif _is_excluded(cluster, outcome):
         text = _EXCLUDED
+    elif status.reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
+        text = "its application is on {subject}, which does not define this program"
+    elif status.reason in RETRIES and slot.home:
+        text += _MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE
     run = next((each for each in slot.live_runs if each.self_fence_s), None)
     deadline_s = fenced_s(cluster, run) if run is not None else None
     failed_hosts = failed_hosts_of(outcome)

@@ -118,7 +118,8 @@ class RequirementTracker:
 
         Return the slots that must be evaluated again, or None if no entry has changed.
         """
-        changes = self.index.put(key[1], key[2], self._standing(key, outcome))
+        section = outcome.slot.program if outcome is not None else ""
+        changes = self.index.put(key[1], key[2], self._standing(key, outcome), section)
         for entry, before in changes.items():
             if entry in self._guarding and Standing.MET in (before, self.index.of(entry)):
                 self._has_liveness_news = True

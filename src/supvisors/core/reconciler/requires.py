@@ -81,7 +81,7 @@ def slot_standing(
     """Return the standing of a slot, given the `process_standing` on each host that runs it."""
     slot = outcome.slot
     status = outcome.status
-    if slot.desired.is_surplus or slot.is_omitted:
+    if slot.desired.is_surplus or (slot.is_omitted and not slot.live_runs):
         return None  # its application is met without it
     if status.state is State.STOPPING:
         is_final = slot.desired.is_stopped or status.cause.kind in _FINAL_STOPS
@@ -111,6 +111,8 @@ class _Program:
 
     slots: dict[str, Standing] = field(default_factory=dict)
     counts: Counter[Standing] = field(default_factory=Counter)
+    #: Under `spread`, the processes of its section that are met. One satisfies the application.
+    ready_peers: set[str] = field(default_factory=set)
 
     @property
     def standing(self) -> Standing | None:
@@ -141,6 +143,7 @@ class Requirements:
         self._programs: dict[str, _Program] = {}
         #: By application, its programs, grouped by `_importance` and by standing.
         self._members: dict[str, dict[tuple[int, Standing], dict[str, None]]] = {}
+        self._ready: dict[tuple[str, str], set[str]] = {}
         self._awaited: dict[str, set[str]] = {}
         self._depths: dict[str, int] = {}
 
@@ -158,8 +161,10 @@ class Requirements:
         self._depths.clear()
         return True
 
-    def put(self, namespec: str, replica: str, standing: Standing | None) -> dict[str, Standing]:
-        """Store the standing of a slot, or None if it does not exist.
+    def put(
+        self, namespec: str, replica: str, standing: Standing | None, section: str
+    ) -> dict[str, Standing]:
+        """Store the standing of a slot, or None if it does not exist. `section` is `Slot.program`.
 
         Return the entries whose standing has changed, each with its previous standing.
         """
@@ -183,21 +188,25 @@ class Requirements:
             program.counts[standing] += 1
         if (current := program.standing) is not None:
             members.setdefault((importance, current), {})[namespec] = None
+        program.ready_peers.discard(namespec)
+        if section and self._application_rule(application).is_spread:
+            program.ready_peers = self._ready.setdefault((application, section), set())
+            program.ready_peers.update([namespec] if current is Standing.MET else ())
         return {entry: each for entry, each in before.items() if self.of(entry) is not each}
 
     def of(self, entry: str) -> Standing:
         """Return the best standing among a program's slots, or the worst in an application."""
-        if ":" not in entry:
-            return min(self._members.get(entry, ()), default=(0, Standing.DOWN))[1]
-        program = self._programs.get(entry)
-        return (program.standing if program is not None else None) or Standing.DOWN
+        standings = (self._programs[name].standing for name in self.deciding(entry))
+        return next(standings, None) or Standing.DOWN
 
     def deciding(self, entry: str) -> Iterable[str]:
         """Return the programs that give an entry its standing; none if no host has the entry."""
         if ":" in entry:
             return [entry] if entry in self._programs and self._programs[entry].slots else []
-        members = self._members.get(entry)
-        return members[min(members)] if members else []
+        for (_, standing), names in sorted(self._members.get(entry, {}).items()):
+            if standing is Standing.MET or not all(self._programs[n].ready_peers for n in names):
+                return names
+        return []
 
     def complete(self, slot: Slot) -> Slot:
         """Return the slot of a dependent with its `unmet` entries and its `requires_depth`."""
@@ -308,8 +317,9 @@ def resolve(
         for application in applications:
             if application.record.name in requirements.applications:
                 for outcome in reconcile(cluster, application).outcomes:
-                    standing = slot_standing(cluster, outcome, _reported(cluster, outcome.slot))
-                    requirements.put(outcome.slot.namespec, outcome.slot.replica, standing)
+                    slot = outcome.slot
+                    standing = slot_standing(cluster, outcome, _reported(cluster, slot))
+                    requirements.put(slot.namespec, slot.replica, standing, slot.program)
         before = list(applications)
         applications = [replace(each, slots=tuple(map(complete, each.slots))) for each in before]
         if applications == before:

@@ -54,7 +54,8 @@ class Progress(NamedTuple):
             this program, otherwise None.
         has_completed: it has exited as expected, even if its supervisord has since forgotten that.
         lacks_replica: it runs, but not on every host on which it should.
-        is_spare: it is above the count of its program, or a higher count is starting it.
+        is_spare: it is above the count of its program, a higher count is starting it, or the home
+            of its application does not define it.
     """
 
     ordered: ApplicationState | None = None

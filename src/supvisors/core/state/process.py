@@ -163,6 +163,12 @@ class Process:
         return namespec(self.group, self.name)
 
     @property
+    def effective_rule(self) -> ProcessRule:
+        """Its rule with the default that depends on its Supervisor section."""
+        info = self.newest_info if self.rule.infers_required else None
+        return self.rule if info is None else self.rule.for_kind(info.kind)
+
+    @property
     def newest_info(self) -> ProcessInfo | None:
         """The most recent state of this process that any host has reported, or None."""
         return self.infos[self.newest] if self.newest is not None else None

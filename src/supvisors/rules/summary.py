@@ -1,0 +1,60 @@
+"""Describes in plain words which faults move an application that has `failover`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from supvisors.domain.model import ApplicationRule, ProcessRule
+from supvisors.domain.runs import ProgramKind
+from supvisors.rules.cluster_rules import ClusterRules
+
+#: A sentence names at most this many programs.
+NAMES_MAX: Final = 6
+
+
+def describe_moves(rules: ClusterRules, kinds: Mapping[str, ProgramKind]) -> list[str]:
+    """Return a few sentences for each application with `failover` among these processes.
+
+    Args:
+        kinds: the kind of each process, by namespec.
+    """
+    groups: dict[str, dict[str, ProcessRule]] = {}
+    for namespec, kind in sorted(kinds.items()):
+        group, _, name = namespec.partition(":")
+        if rules.application(group).failover:
+            groups.setdefault(group, {})[name] = rules.process(group, name).for_kind(kind)
+    return [_describe(name, rules.application(name), each) for name, each in groups.items()]
+
+
+def _describe(name: str, rule: ApplicationRule, programs: Mapping[str, ProcessRule]) -> str:
+    restarted = {key: each for key, each in programs.items() if each.is_restarted}
+    checked = {key for key, each in programs.items() if each.readiness or each.liveness}
+    required = [key for key, each in restarted.items() if each.required]
+    if not restarted:
+        return f"{name} does not move, because its failure strategy restarts no program."
+    if rule.is_colocated:
+        faults = ["if its host fails"]
+        if names := [key for key in required if key in checked]:
+            faults.append(f"if {_listed(names, 'or')} fails its check")
+        if names := [key for key in required if key not in checked]:
+            faults.append(f"if {_listed(names, 'or')} keeps failing")
+        if not required:
+            faults.append("if none of its programs works")
+        text = f"{name} moves {_listed(faults, 'or')}."
+        others = [key for key in restarted if key not in required]
+        if others and len(programs) > 1:
+            verb = "is" if len(others) == 1 else "are"
+            text += f" {_listed(others, 'and')} {verb} restarted in place."
+    else:
+        text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
+    if not checked:
+        text += " Hint: give its main program a <liveness> check, so that a fault or hang moves it."
+    return text
+
+
+def _listed(names: Sequence[str], conjunction: str) -> str:
+    if len(names) > NAMES_MAX:
+        names = [*names[: NAMES_MAX - 1], f"{len(names) - NAMES_MAX + 1} more"]
+    *first, last = names
+    return f"{', '.join(first)} {conjunction} {last}" if first else last
