@@ -59,6 +59,7 @@ def test_service_that_never_starts_has_one_lasting_warning() -> None:
     assert [[each.partition(",")[0] for each in found] for found in warnings] == [
         [f"{WEB} keeps failing"]
     ]
+    assert f"({WEB} refused)" in it.core.view().warnings[0]
     assert states == {"OPERATION"}
     assert starts == 2 * len((1, 1, 2, 4, 8, 16, 30, 30))
 

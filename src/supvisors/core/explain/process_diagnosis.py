@@ -26,6 +26,7 @@ from supvisors.core.reconciler.model import (
     Cluster,
     Outcome,
     Reason,
+    Slot,
     State,
 )
 from supvisors.core.reconciler.status import is_removed
@@ -263,7 +264,7 @@ class ProcessDiagnosis:
             )
         elif retried := [each for each in outcomes if each.status.reason in RETRIES]:
             reason = self._views.status(cluster, retried[0]).text
-            warning = _keeps_failing(name)
+            warning = _keeps_failing(retried[0].slot)
         elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
             warning = Notice(
@@ -458,7 +459,7 @@ class ProcessDiagnosis:
         by_host = {outcome.slot.replica: outcome for outcome in outcomes}
         retried = {host: each for host, each in by_host.items() if each.status.reason in RETRIES}
         for where, outcome in retried.items():
-            warning = _keeps_failing(name, where)
+            warning = _keeps_failing(outcome.slot)
             reason = self._views.status(cluster, outcome).text
             actions = remedies.for_copy(cluster, process, where, outcome)
             cause = ProblemCause.PROCESS_FAILED
@@ -603,13 +604,16 @@ def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
     return {each.status.reason for each in outcomes if each.slot.live_runs} == {Reason.RETRYING}
 
 
-def _keeps_failing(name: str, host: str = "") -> Notice:
+def _keeps_failing(slot: Slot) -> Notice:
     """Return a warning that is the same during and between all attempts, so that it lasts."""
+    name = slot.namespec
+    where = f" on {slot.replica}" if slot.replica else ""
+    error = explain.last_error(slot)
     return Notice(
         "keeps_failing",
-        f"{name} keeps failing{host and f' on {host}'}, and the cluster keeps trying to start it",
-        f"run 'supvisors why {name}' to see the last error and the time of the next attempt",
-        host,
+        f"{name} keeps failing{where}, and the cluster keeps trying to start it{error}",
+        f"run 'supvisors why {name}' to see the error on each host and the next attempt",
+        slot.replica,
     )
 
 

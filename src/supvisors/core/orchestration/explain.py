@@ -419,6 +419,12 @@ def last_failure(outcome: Outcome) -> str:
     return f"it has failed on {host}{_start_error(slot, host)}" if host else "it keeps failing"
 
 
+def last_error(slot: Slot) -> str:
+    """Return a program's error on its last host or else on another, in parentheses, or ''."""
+    hosts = (slot.run.address, *sorted(slot.reports)) if slot.run is not None else ()
+    return next(filter(None, (_start_error(slot, host) for host in hosts)), "")
+
+
 def readiness_check(rule: ProcessRule) -> str:
     """Return a phrase that names the readiness check of a program."""
     check = rule.readiness
