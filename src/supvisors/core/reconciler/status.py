@@ -599,8 +599,10 @@ def _back_off_s(slot: Slot, attempts: int) -> float:
 
 
 def has_failed_on_host(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a start has failed, or a program has crashed three times in a row."""
-    keeps_crashing = _has_crashed(run) and run.failures >= HOST_FAILURES_MAX
+    """Return whether a start or a job has failed, or a service has crashed three times in a row."""
+    keeps_crashing = _has_crashed(run) and (
+        slot.rule.wait_exit or run.failures >= HOST_FAILURES_MAX
+    )
     return run.phase is Phase.START_FAILED or (keeps_crashing and slot.rule.is_restarted)
 
 
