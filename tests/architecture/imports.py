@@ -123,7 +123,7 @@ ALLOWED = {
     ),
     "agent.handlers": _allow(
         "agent.dump api base.removed base.unknown_names "
-        "core journal domain rules.checks rules.cluster_rules rules.summary rules.table wire",
+        "core journal domain rules.checks rules.summary rules.table wire",
         "msgspec",
     ),
     "plugin": _allow("api.roles api.table domain.notice domain.runs base runtime", "supervisor"),

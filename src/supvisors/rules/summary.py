@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, Protocol
 
 from supvisors.domain.model import ApplicationRule, ProcessRule
 from supvisors.domain.runs import ProgramKind
-from supvisors.rules.cluster_rules import ClusterRules
 
 #: A sentence names at most this many programs.
 NAMES_MAX: Final = 6
 
 
-def describe_moves(rules: ClusterRules, kinds: Mapping[str, ProgramKind]) -> list[str]:
+class _Rules(Protocol):
+    def application(self, name: str) -> ApplicationRule: ...
+
+    def process(self, application: str, name: str) -> ProcessRule: ...
+
+
+def describe_moves(rules: _Rules, kinds: Mapping[str, ProgramKind]) -> list[str]:
     """Return a few sentences for each application with `failover` among these processes.
 
     Args:

@@ -291,7 +291,7 @@ def test_busy_worker_delays_neither_a_repair_nor_a_restart(
     shop.busy = {"shop:worker"}
     shop.ask_master(action, "shop:worker")
     shop.execute_all()
-    shop.report_states("shop:web", *shop.where("shop:web"), S.EXITED, expected=False)
+    shop.report_states("shop:web", shop.where("shop:web")[0], S.EXITED, expected=False)
     shop.execute_all()
     shop.ask_master("restart_process", "shop:web")
     shop.execute_all()

@@ -27,7 +27,6 @@ from supvisors.core.view import ProcessExplanation, SlotStatus
 from supvisors.domain.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
-from supvisors.rules.cluster_rules import ClusterRules
 
 #: The names of the cluster's processes, by application.
 ProcessNames = Mapping[str, Sequence[str]]
@@ -88,7 +87,7 @@ class CheckedRules:
     """
 
     record: RulesRecord
-    rules: ClusterRules
+    rules: RuleBook
     previous_digest: str
     changes: list[str]
     warnings: list[str]
