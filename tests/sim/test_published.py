@@ -92,8 +92,8 @@ CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
         ),
         mutants.without("show_last_known"),
     ),
-    "an optional program stops": (
-        replace(SHOP, commands=((40.0, "alpha", Action.STOP, "shop:tool"),)),
+    "an optional program restarts": (
+        replace(SHOP, commands=((40.0, "alpha", Action.RESTART, "shop:tool"),)),
         mutants.without("views._progress.is_still_failed"),
     ),
 }
@@ -104,6 +104,11 @@ def test_every_published_status_is_true(name: str) -> None:
     scenario, _ = CASES[name]
     outcome = run_world(scenario.world())
     assert not outcome.failures, outcome
+
+
+def test_stop_of_an_optional_program_publishes_no_false_status() -> None:
+    scenario = replace(SHOP, commands=((40.0, "alpha", Action.STOP, "shop:tool"),))
+    assert not run_world(scenario.world()).failures
 
 
 @pytest.mark.parametrize("name", CASES)

@@ -92,7 +92,7 @@ class Views:
         #: The slots that are not ready, except those whose start was never requested, and those
         #: that run on a host that their rule may exclude, or that have `apart`.
         self._irregular: set[Key] = set()
-        #: By application, the slots that are shown as failed until one of its programs starts.
+        #: By application, the slots that are shown as failed until it starts as a whole.
         self._stalled: dict[str, set[Key]] = {}
         self.is_current = False
         self.revision = 0
@@ -102,8 +102,9 @@ class Views:
     def update(self, changed: Sequence[Outcome]) -> None:
         """Update the plans and published statuses for changed or removed programs."""
         self.revision += 1
-        starts = (each.slot for each in changed if each.status.state is State.STARTING)
-        starting = {application_of(slot.namespec) for slot in starts}
+        starts = (each for each in changed if each.status.state is State.STARTING)
+        # The start of a single program gives the failed ones no new prospect.
+        starting = {application_of(each.slot.namespec) for each in starts if self._is_ordered(each)}
         stalled = sorted(key for name in starting for key in self._stalled.pop(name, ()))
         for outcome in (*changed, *filter(None, map(self._reconciler.get, stalled))):
             slot = outcome.slot
