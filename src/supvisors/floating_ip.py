@@ -14,12 +14,16 @@ import signal
 import socket
 import struct
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_interface
 
 LIFETIME_S = 3
 _RENEWAL_S = 1
+#: The kernel rounds its timers, so an address can expire slightly before the end of its lifetime.
+_EARLIEST_EXPIRY_S = LIFETIME_S - 0.25
+_CARRIER_WAIT_S = 10
 _USAGE = """Usage: supvisors-ip ADDRESS [INTERFACE]
 
 Hold a floating IPv4 or IPv6 address until this program is stopped.
@@ -91,21 +95,37 @@ def _hold(address: _Address, interface: str) -> None:
         link.bind((interface, 0))
         link.setblocking(False)
         try:
-            _check(address, index)
-            while True:
-                _change(_RTM_NEWADDR, _CREATE_OR_REPLACE, address, index)
-                with suppress(OSError):  # for example, the queue is full; the next one follows soon
-                    _announce(address, index, link)
-                _notify()
-                if select.select([stopped], [], [], _RENEWAL_S)[0]:
-                    return
-                _check(address, index)
-                if not _is_held(address, index):  # another host may have taken over
-                    cause = "it expired while this process was paused, or was removed"
-                    raise AddressError(cause, "check the host's load and its network manager")
+            _renew_until_stopped(address, index, link, stopped)
         finally:
             if _is_held(address, index):
                 _change(_RTM_DELADDR, 0, address, index)
+
+
+def _renew_until_stopped(address: _Address, index: int, link: socket.socket, stopped: int) -> None:
+    """Add and announce the address every second, until the pipe `stopped` is readable."""
+    renewed_s = None
+    carrier_due_s = 0.0  # a start does not wait, so that another host is tried soon
+    while True:
+        _check(address)
+        if _has_carrier(index):
+            carrier_due_s = _now_s() + _RENEWAL_S + _CARRIER_WAIT_S
+        elif _now_s() >= carrier_due_s:
+            cause = f"{socket.if_indextoname(index)} is down or has no carrier"
+            raise AddressError(cause, "check the cable and the output of 'ip link'")
+        was_paused = renewed_s is not None and _now_s() >= renewed_s + _EARLIEST_EXPIRY_S
+        if was_paused and not _is_held(address, index):  # another host may have taken over
+            raise AddressError("it expired while this process was paused", "check the host's load")
+        renewed_s = _now_s()
+        _change(_RTM_NEWADDR, _CREATE_OR_REPLACE, address, index)
+        with suppress(OSError):  # for example, the queue is full; the next one follows soon
+            _announce(address, index, link)
+        _notify()
+        if select.select([stopped], [], [], _RENEWAL_S)[0]:
+            return
+
+
+def _now_s() -> float:
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def _notify() -> None:
@@ -115,8 +135,8 @@ def _notify() -> None:
             notify.sendto(b"READY=1\nWATCHDOG=1", socket.MSG_DONTWAIT, path)
 
 
-def _check(address: _Address, index: int) -> None:
-    """Raise `AddressError` if the address belongs to the host, or the interface does not work."""
+def _check(address: _Address) -> None:
+    """Raise `AddressError` if the address belongs to the host, or is reserved in its subnet."""
     for owner, each, is_floating in _configured():
         if each.ip == address and not is_floating:
             cause = f"it is already configured on {socket.if_indextoname(owner)} of this host"
@@ -124,10 +144,11 @@ def _check(address: _Address, index: int) -> None:
         if each.network.num_addresses > 2 and address in (each.network[0], each.network[-1]):
             cause = f"it is the network or broadcast address of {each.network}"
             raise AddressError(cause, "choose an unused address between these two")
+
+
+def _has_carrier(index: int) -> bool:
     (link,) = _netlink(_RTM_GETLINK, 0, struct.pack("4xI8x", index))
-    if not struct.unpack_from("8xI", link)[0] & _IFF_RUNNING:
-        cause = f"{socket.if_indextoname(index)} is down or has no carrier"
-        raise AddressError(cause, "check the cable and the output of 'ip link'")
+    return bool(struct.unpack_from("8xI", link)[0] & _IFF_RUNNING)
 
 
 def _is_held(address: _Address, index: int) -> bool:

@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from ipaddress import ip_network
@@ -145,10 +146,28 @@ def test_each_renewal_resets_the_watchdog(host: Host, tmp_path: Path) -> None:
         host.wait_announced()
 
 
-def test_program_fails_without_a_carrier(host: Host) -> None:
+def test_removed_address_is_restored(host: Host) -> None:
     process = host.hold()
+    host.lan.run("alpha", f"address del {ip_network(host.floating)} dev eth0")
+    wait_for(lambda: host.lifetimes() or process.poll())
+    assert process.poll() is None
+
+
+def test_address_outlasts_a_restart_of_the_interface(host: Host) -> None:
+    process = host.hold()
+    host.lan.run("alpha", "link set eth0 down", "address flush dev eth0")
+    wait_for(lambda: host.lifetimes() or process.poll())
+    assert process.poll() is None
+    host.lan.run("alpha", "link set eth0 up")
+    host.wait_announced()
+
+
+def test_program_fails_after_ten_seconds_without_a_carrier(host: Host) -> None:
+    process = host.hold()
+    began_s = time.monotonic()
     host.lan.run(CLIENT, "link set dev alpha down")
     assert "no carrier" in error_of(process)
+    assert time.monotonic() - began_s >= 10
     assert "no carrier" in error_of(host.spawn(PROGRAM, host.floating))
     assert not host.lifetimes()
 
