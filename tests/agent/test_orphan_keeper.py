@@ -86,7 +86,8 @@ PidTableFile({str(self.pid_table)!r}, entries).rewrite()
         writer = subprocess.Popen([sys.executable, "-c", code])
         assert writer.wait() == 0
         reported = PeerSnapshot("b", 7, tuple(self.infos), tap_number=5)
-        managed = Instructions(programs=(Instruction("g:managed", is_managed=True),))
+        service = Instruction("g:service", is_service=True, keeps_running=True)
+        managed = Instructions(programs=(Instruction("g:managed", is_managed=True), service))
         keeper = OrphanKeeper("alpha", reported, self.reported.append, self.end, Log(), managed)
         keeper.start(str(self.pid_table), writer.pid if is_ours else 1)
         return keeper
@@ -232,6 +233,27 @@ def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(
         for pid in survivors:
             os.kill(pid, signal.SIGKILL)
         assert survivors == children[:1]
+
+    run_scenario(scenario)
+
+
+@pytest.mark.parametrize("is_stubborn", [False, True])
+@pytest.mark.parametrize("crashes", [False, True])
+def test_process_group_of_a_service_ends_with_it(
+    run_scenario: RunScenario, crashes: bool, is_stubborn: bool
+) -> None:
+    async def scenario(it: Orphans) -> None:
+        code = "import signal; signal.signal(15, signal.SIG_IGN); " * is_stubborn + LEADER
+        child = int(it.spawn("service", code, stopwaitsecs=1 if is_stubborn else 600))
+        keeper = it.keep()
+        if crashes:
+            it.running["service"].kill()
+        else:
+            await keeper.do("stop", namespec="g:service")
+        await it.until(it.ended.is_set)
+        if start_time(child) is not None:
+            os.kill(child, signal.SIGKILL)
+            pytest.fail("the child has survived")
 
     run_scenario(scenario)
 

@@ -143,7 +143,7 @@ class OrphanKeeper:
         self._runs.restore(snapshot.reports)
         if snapshot.leaving is not None:
             self._runs.leave(snapshot.leaving)
-        #: The process groups that have outlived a leader which was being stopped.
+        #: The process groups that have outlived their leader, or have been killed with it.
         self._groups: dict[str, ProcessGroup] = {}
         self._handle_input = handle_input
         self._on_finished = on_finished
@@ -299,11 +299,12 @@ class OrphanKeeper:
         """Kill the process if it is still running after `stopwaitsecs`, as supervisord would."""
 
         def kill() -> None:
-            if not self._is_closed:
+            name = entry.namespec
+            if not self._is_closed and name in self._orphans:
                 with contextlib.suppress(OSError):
                     entry.kill()
-                if entry.namespec in self._groups:
-                    self._groups[entry.namespec].send(signal.SIGKILL)
+                if self._ends_group(entry):
+                    self._groups.setdefault(name, ProcessGroup(entry.pid)).send(signal.SIGKILL)
 
         self._loop.call_later(entry.stopwaitsecs, kill)
 
@@ -320,26 +321,33 @@ class OrphanKeeper:
             if entry.is_running():
                 continue
             self._forget_fd(name)
-            if not self._has_group_members(entry):
+            if name not in self._groups and self._ends_group(entry):
+                self._stop_group(entry)
+            if name not in self._groups or not self._groups[name].has_members():
                 del self._orphans[name]
                 self._report_exit(self._infos[name])
         if not self._orphans:
             self.close()
             self._on_finished(True)
 
-    def _has_group_members(self, entry: PidEntry) -> bool:
-        """Return whether a stop must wait for other processes in the exited program's group.
+    def _ends_group(self, entry: PidEntry) -> bool:
+        """Return whether a program's process group ends with it; see `RunControl.defers_exit`."""
+        instruction = self._runs.instruction(entry.namespec)
+        is_stopping = self._infos[entry.namespec].state is ProcessState.STOPPING
+        owns_group = instruction.has_checks or (instruction.is_managed and entry.killasgroup)
+        return (owns_group or instruction.is_service) and (is_stopping or instruction.keeps_running)
 
-        This applies only to managed programs with `killasgroup`.
-        """
+    def _stop_group(self, entry: PidEntry) -> None:
+        """Begin to stop the rest of the process group of a program that has exited."""
         name = entry.namespec
+        group = ProcessGroup(entry.pid)
+        self._groups[name] = group
+        instruction = self._runs.instruction(name)
         is_stopping = self._infos[name].state is ProcessState.STOPPING
-        if not (is_stopping and entry.killasgroup and self._runs.instruction(name).is_managed):
-            return False
-        group = self._groups.pop(name, None) or ProcessGroup(entry.pid)
-        if group.has_members():
-            self._groups[name] = group
-        return name in self._groups
+        if instruction.has_checks or instruction.is_service or entry.stopasgroup:
+            group.send(entry.stopsignal, skips_group=is_stopping and entry.stopasgroup)
+        if not is_stopping:
+            self._kill_after_timeout(entry)
 
     def _forget_fd(self, name: str) -> None:
         fd = self._fds.pop(name, None)

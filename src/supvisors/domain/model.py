@@ -556,6 +556,11 @@ class ProcessRule:
         is_required = self.infers_required and kind is ProgramKind.FLOATING_ADDRESS
         return replace(self, required=True) if is_required else self
 
+    def is_one_shot(self, kind: ProgramKind) -> bool:
+        """Return whether a program of this kind may complete, in spite of `keeps_running`."""
+        is_checked = self.readiness is not None or self.liveness is not None
+        return kind is ProgramKind.ONE_SHOT and self.has_failover and not is_checked
+
     @property
     def is_restarted(self) -> bool:
         """Whether its running failure strategy starts it again after a failure."""

@@ -273,13 +273,15 @@ class Instruction:
             The plugin only compares and displays it.
         awaits_notify: the readiness check is `READY=1` on the notify socket.
         watchdog_s: the interval of its `watchdog` check, or 0.
-        counts_failures: it is a service that the master would start again, here or elsewhere. After
+        counts_failures: the master would start this service or job again, here or elsewhere. After
             `HOST_FAILURES_MAX` failures, the host leaves the next start to the master.
         is_sequenced: it has a start sequence, so no exit during a shutdown is a completion.
-        keeps_running: see `ProcessRule.keeps_running`.
+        keeps_running: see `ProcessRule.keeps_running`. It is False for a one-shot program.
         defers_autorestart: while the agent is connected, a run that has been ready ends as
             RESTART_DUE instead of continuing with `autorestart`.
         surplus_of: the `GROUP:PROGRAM` whose count keeps this process from starting, or ''.
+        is_one_shot: an expected exit is a completion, even before `startsecs` have passed.
+        is_service: the rest of its process group ends when it is stopped or fails.
     """
 
     namespec: str
@@ -301,6 +303,8 @@ class Instruction:
     keeps_running: bool = False
     defers_autorestart: bool = False
     surplus_of: str = ""
+    is_one_shot: bool = False
+    is_service: bool = False
 
 
 @immutable

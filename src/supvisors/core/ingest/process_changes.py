@@ -125,9 +125,9 @@ class ProcessChangeHandler:
         """Apply and publish one state change of a process."""
         process, before = self._processes.change(address, change)
         self._note_change(address, change, before)
-        if address is self._local:
-            self._note_failure(process, change)
         info = process.infos[address]
+        if address is self._local:
+            self._note_failure(process, info, change)
         state = info.state
         address.stream.number = change.number
         self.sequencer.publish(
@@ -149,8 +149,9 @@ class ProcessChangeHandler:
         self._publisher.loading(address)
         self._observer.changed(address, process, before, info)
 
-    def _note_failure(self, process: Process, change: ProcessChanged) -> None:
-        is_unwanted = not change.expected or process.rule.keeps_running
+    def _note_failure(self, process: Process, info: ProcessInfo, change: ProcessChanged) -> None:
+        keeps_running = process.rule.keeps_running and not process.rule.is_one_shot(info.kind)
+        is_unwanted = not change.expected or keeps_running
         has_crashed = change.state is ProcessState.EXITED and is_unwanted
         if has_crashed or change.state in (ProcessState.BACKOFF, ProcessState.FATAL):
             self._outbox.note(

@@ -25,7 +25,15 @@ from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
 from supvisors.domain.model import CheckKind, ProcessRule, RunningFailureStrategy
-from supvisors.domain.runs import ACTIVE_PHASES, Instruction, Instructions, Origin, Run, RunCommand
+from supvisors.domain.runs import (
+    ACTIVE_PHASES,
+    Instruction,
+    Instructions,
+    Origin,
+    ProgramKind,
+    Run,
+    RunCommand,
+)
 
 #: The group of the agent's own program, without which nothing could end a stop again.
 AGENT_GROUP: Final = "supvisors"
@@ -84,7 +92,7 @@ class HostInstructions:
         self._basis: tuple[RuleBook, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
-        self._local_programs: set[str] = set()
+        self._local_programs: dict[str, ProgramKind] = {}
         self._instructions: dict[str, Instruction] = {}
         self._is_changed = False
         self._sent_timestamp = 0
@@ -146,7 +154,7 @@ class HostInstructions:
         """Return and clear the names whose settings for the plugin may have changed."""
         names = self._desired.affected.take()
         for namespec in self._changed_processes.take():
-            if self._is_local(namespec) != (namespec in self._local_programs):
+            if self._local_kind(namespec) != self._local_programs.get(namespec):
                 names.add(namespec)
         basis = self._processes.rules, self._leadership.master is not None, self._is_drained
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
@@ -158,9 +166,11 @@ class HostInstructions:
             names.update(self._known.get(group, ()))
         return names
 
-    def _is_local(self, namespec: str) -> bool:
+    def _local_kind(self, namespec: str) -> ProgramKind | None:
+        """Return the kind of this host's definition of a program, or None if it has none."""
         process = self._processes.find(namespec)
-        return process is not None and self._local in process.infos
+        info = process.infos.get(self._local) if process is not None else None
+        return info.kind if info is not None else None
 
     def _update(self, name: str) -> None:
         group, is_program, _ = name.partition(":")
@@ -171,10 +181,10 @@ class HostInstructions:
             self._set(f"{group}:*", self._of_application(group))
             return
         known.add(name)
-        if self._is_local(name):
-            self._local_programs.add(name)
+        if (kind := self._local_kind(name)) is not None:
+            self._local_programs[name] = kind
         else:
-            self._local_programs.discard(name)
+            self._local_programs.pop(name, None)
         self._set(name, self._of_program(name))
         self._update_lease(name)
         if self._run_to_stop(name) is not None:
@@ -234,6 +244,7 @@ class HostInstructions:
                 is_stopped_elsewhere=location.stopped_at >= max(1, desired.start.timestamp),
             )
         is_excluded = not rule.lists(self._local.name, self._labels)
+        is_one_shot = rule.is_one_shot(self._local_programs[namespec])
         strategy = rule.running_failure_strategy
         ends_cluster = strategy in CLUSTER_STRATEGIES and self._is_selected(namespec, rule)
         is_limited = rule.is_service and rule.restart_limit is not None
@@ -248,9 +259,11 @@ class HostInstructions:
             self_fence_s=rule.self_fence,
             is_excluded=is_excluded,
             # The master would not start it here again, and it may fit nowhere else.
-            counts_failures=rule.is_service and not is_excluded and not self._is_drained,
+            counts_failures=rule.is_restarted and not is_excluded and not self._is_drained,
             is_sequenced=rule.start_sequence > 0,
-            keeps_running=rule.keeps_running,
+            keeps_running=rule.keeps_running and not is_one_shot,
+            is_one_shot=is_one_shot,
+            is_service=rule.is_service,
             defers_autorestart=bool(entries_of(namespec, rule))
             and self._leadership.master is not None
             and self._is_selected(namespec, rule)

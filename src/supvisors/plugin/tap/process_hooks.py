@@ -65,6 +65,7 @@ class ProcessHooks:
         flush: records the STARTING event that was deferred until the PID is known.
         defers_exit: returns whether to hide an exit from Supervisor until the process group is
             empty; see `RunControl.defers_exit`.
+        is_one_shot: returns whether the program with a namespec may exit before its `startsecs`.
 
     Attributes:
         spawns: how often Supervisor has tried to spawn the process.
@@ -84,6 +85,7 @@ class ProcessHooks:
         admit_spawn: Callable[[Any], bool],
         flush: Callable[[ProcessHooks], None],
         defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
+        is_one_shot: Callable[[str], bool],
     ) -> None:
         self.process = process
         self.group = process.group.config.name if process.group else process.config.name
@@ -114,6 +116,7 @@ class ProcessHooks:
         self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
         self._defers_exit = guard.wrap(defers_exit, False)
+        self._is_one_shot = guard.wrap(is_one_shot, False)
         self._override_spawn()
         self._override_finish()
         self._override_arguments()
@@ -148,14 +151,19 @@ class ProcessHooks:
         process._spawn_as_child = spawn_with_notify_socket
 
     def _override_finish(self) -> None:
-        finish = self.process.finish
+        process = self.process
+        finish = process.finish
 
         def finish_with_status(pid: int, status: int) -> Any:
             self._wait_status = status
             self._is_exit_deferred = False
+            started_s = process.laststart
+            if self.is_expected(status) and self._is_one_shot(self.namespec):
+                process.laststart -= process.config.startsecs  # or Supervisor would run it again
             try:
                 return finish(pid, status)
             finally:
+                process.laststart = started_s
                 self._wait_status = None
 
         def finish_unless_deferred(pid: int, status: int) -> Any:
@@ -163,7 +171,7 @@ class ProcessHooks:
             self._is_exit_deferred = self._defers_exit(self, pid, status, finish_now)
             return None if self._is_exit_deferred else finish_now()
 
-        self.process.finish = finish_unless_deferred
+        process.finish = finish_unless_deferred
 
     def _override_arguments(self) -> None:
         process = self.process
@@ -308,6 +316,10 @@ class ProcessHooks:
             exit_facts=exit_facts,
         )
         return before
+
+    def is_expected(self, status: int) -> bool:
+        """Return whether a wait status shows an exit with one of the program's `exitcodes`."""
+        return os.WIFEXITED(status) and os.WEXITSTATUS(status) in self.process.config.exitcodes
 
     def autorestarts(self, expected: bool) -> bool:
         """Return whether the `autorestart` option applies to an expected or an unexpected exit."""

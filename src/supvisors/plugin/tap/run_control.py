@@ -6,11 +6,10 @@ can keep it from starting.
 
 from __future__ import annotations
 
-import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
@@ -29,7 +28,13 @@ from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
-from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
+from supvisors.plugin.tap.process_hooks import (
+    CHANNELS,
+    UNKNOWN_STATUS,
+    ProcessHooks,
+    hooks_of,
+    monotonic_ns,
+)
 from supvisors.plugin.wake import Wakeups
 from supvisors.runtime.process_group import ProcessGroup
 from supvisors.runtime.process_tree import ProcessTree, has_other_end
@@ -79,16 +84,6 @@ class _Remainder:
     group: ProcessGroup
     kill_s: float
     finish: Callable[[], object] | None = None
-
-
-def _is_crash(status: int, expected_codes: Container[int]) -> bool:
-    """Return whether a wait status shows an unexpected exit code or a death by signal.
-
-    The result is False for an adopted process, whose real status is unknown.
-    """
-    if os.WIFEXITED(status):
-        return os.WEXITSTATUS(status) not in expected_codes
-    return os.WIFSIGNALED(status)
 
 
 class RunControl:
@@ -496,8 +491,8 @@ class RunControl:
         a crash the rest is stopped likewise, because it could otherwise run beside a replacement.
         After any other exit it is left alone: it may be a daemon that the program has started.
 
-        This applies to programs with `killasgroup`, and to those with health checks, which test all
-        of a program's processes. These include the descendants in other groups.
+        This applies to services, to programs with `killasgroup`, and to those with health checks.
+        Checks test all of a program's processes, so they add the descendants in other groups.
 
         Args:
             status: the leader's wait status.
@@ -511,18 +506,23 @@ class RunControl:
         instruction = self.tracker.instruction(hooks.namespec)
         is_checked = instruction.has_checks or hooks in self._unhealthy
         # `stopasgroup` implies `killasgroup`.
-        if not (is_checked or (instruction.is_managed and config.killasgroup)):
+        owns_group = is_checked or (instruction.is_managed and config.killasgroup)
+        if not (owns_group or instruction.is_service):
             return False
         is_stopping = bool(process.state == ProcessStates.STOPPING)
         is_unwanted = instruction.keeps_running or (is_checked and hooks.is_adopted)
-        if not (is_stopping or is_unwanted or _is_crash(status, config.exitcodes)):
+        is_expected = hooks.is_expected(status)
+        if is_expected and hooks.autorestarts(is_expected) and not owns_group:
+            is_unwanted = False  # a worker exits after some tasks, which its children may finish
+        is_crash = not is_expected and status != UNKNOWN_STATUS
+        if not (is_stopping or is_unwanted or is_crash):
             return False
         pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS) if is_checked)
         if in_use := [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]:
             self._add_descendants(group, in_use)
         if not group.exists():
             return False
-        if is_checked or config.stopasgroup:
+        if is_checked or instruction.is_service or config.stopasgroup:
             group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)
         kill_s = (hooks.stopped_s if is_stopping else time.monotonic()) + config.stopwaitsecs
         remainder = _Remainder(hooks.namespec, group, kill_s, finish if is_stopping else None)

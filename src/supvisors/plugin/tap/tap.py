@@ -250,7 +250,12 @@ class Tap:
         hooks = hooks_of(process)
         if hooks is None:
             hooks = ProcessHooks(
-                process, self._guard, self._may_spawn, self._flush_starting, self._runs.defers_exit
+                process,
+                self._guard,
+                self._may_spawn,
+                self._flush_starting,
+                self._runs.defers_exit,
+                lambda namespec: self._runs.tracker.instruction(namespec).is_one_shot,
             )
             setattr(process, ATTRIBUTE, hooks)
         return hooks
