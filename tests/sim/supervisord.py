@@ -219,7 +219,10 @@ class Supervisord:
     def start_manually(self, key: Key) -> None:
         """Execute `supervisorctl start`, unless the plugin rejects it."""
         is_possible = key in self._programs and not self.is_dead
-        if is_possible and self.runs.start_manually(":".join(key)) is None:
+        name = ":".join(key)
+        if self.runs.is_placed_by_master(name) and self.runs.why_not_in_place(name):
+            return  # the plugin's request to the master is an operator's `Action.START`
+        if is_possible and self.runs.start_manually(name) is None:
             self._start(key, BY_COMMAND, Origin.SUPERVISORCTL)
 
     def stop_manually(self, key: Key) -> None:

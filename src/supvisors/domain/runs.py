@@ -257,7 +257,7 @@ class Instruction:
         stopped_at: the timestamp of a current stop, otherwise 0. It prevents `autostart`.
         is_disabled: nothing may start or restart the program.
         assigned_to: another host to which this single-instance program is assigned, otherwise ''.
-            `supervisorctl start all` and `restart all` skip such a program.
+            `supervisorctl start all` and `restart all` skip it, unless it has `failover`.
         is_excluded: its rule lists hosts, and this is none of them. `start all` skips the program
             unless it has had a run here.
         is_stopped_elsewhere: `supervisorctl stop` has stopped this single-instance program on
@@ -282,6 +282,9 @@ class Instruction:
         surplus_of: the `GROUP:PROGRAM` whose count keeps this process from starting, or ''.
         is_one_shot: an expected exit is a completion, even before `startsecs` have passed.
         is_service: the rest of its process group ends when it is stopped or fails.
+        has_replicas: its rule allows a copy on each host, in spite of `failover`.
+        is_assigned_here: a director knows that this host has the program, under `failover`.
+        shares_host: all programs of its application run on one host, under `failover`.
     """
 
     namespec: str
@@ -305,6 +308,15 @@ class Instruction:
     surplus_of: str = ""
     is_one_shot: bool = False
     is_service: bool = False
+    has_replicas: bool = False
+    is_assigned_here: bool = False
+    shares_host: bool = False
+
+    @property
+    def is_held(self) -> bool:
+        """Whether an operator keeps the program down, other than by a stop on this host."""
+        is_stopped = self.stopped_at or self.is_stopped_elsewhere
+        return bool(is_stopped or self.is_disabled or self.surplus_of)
 
 
 @immutable

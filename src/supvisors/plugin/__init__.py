@@ -33,7 +33,7 @@ _guard.wrap(hide_own_programs, None)(_guard)
 _guard.wrap(fix_content_length, None)()
 _guard.wrap(track_callers, None)()
 _assembly = Assembly(_guard)
-_guard.wrap(check_start_commands, None)(_guard, _assembly.runs)
+_guard.wrap(check_start_commands, None)(_guard, _assembly.runs, _assembly.calls)
 _guard.wrap(extend_stop_commands, None)(_guard, _assembly.runs)
 
 

@@ -66,6 +66,10 @@ class Rejection(Enum):
     SELF_FENCED = auto()
     #: The program's application has `failover`, so its `autostart` is ignored.
     FAILOVER = auto()
+    #: The program has `failover`, and the master keeps it running on another host.
+    ELSEWHERE = auto()
+    #: The program has `failover`, and a start here could duplicate it or split its application.
+    NOT_HOME = auto()
     NO_LEASE = auto()
     #: The master's `self_fence` differs from this host's.
     OTHER_RULES = auto()
@@ -262,6 +266,8 @@ class RunTracker:
     def start_manually(self, namespec: str, *, is_trusted: bool = True) -> Rejection | None:
         """Record a `supervisorctl start` or `start --here`; return why it is rejected, or None.
 
+        For Supervisor's own commands, the caller checks `is_placed_by_master` first.
+
         Args:
             is_trusted: the caller may change the desired state of the cluster.
         """
@@ -287,8 +293,7 @@ class RunTracker:
         self._autostart_handled.add(namespec)
         if rejection := self._obstacle(namespec):
             return rejection
-        group = namespec.partition(":")[0]
-        if self._failover_by_name.get(group, self._failover_by_pattern.find(group)):
+        if self._has_failover(namespec):
             return Rejection.FAILOVER
         instruction = self.instruction(namespec)
         if instruction.self_fence_s:
@@ -342,6 +347,77 @@ class RunTracker:
         if (run := self._deferred_run(namespec)) is not None:
             successor = self._local_run(namespec, run.origin, run.generation)
             self._begin(namespec, replace(successor, round=run.round, has_started=True))
+
+    # --- `supervisorctl start` under `failover` --------------------------------------------
+
+    @property
+    def has_master(self) -> bool:
+        """Whether the agent is connected and follows a master."""
+        return self._is_connected() and self._silent_since_s is None
+
+    def is_placed_by_master(self, namespec: str) -> bool:
+        """Return whether `supervisorctl start` must leave the choice of a host to the master."""
+        is_single = self._has_failover(namespec) and not self.instruction(namespec).has_replicas
+        return is_single and self._obstacle(namespec) is None
+
+    def is_job_of_other_host(self, namespec: str) -> bool:
+        """Return whether the start of a group skips a job, so that not every host repeats it."""
+        instruction = self.instruction(namespec)
+        if instruction.keeps_running or instruction.is_held or namespec in self._local_stops:
+            return False
+        return bool(instruction.assigned_to) and self.is_placed_by_master(namespec)
+
+    def may_ask_master(self, *, is_trusted: bool) -> bool:
+        """Return whether a caller's start can be sent to the master as a request."""
+        return self.has_master and is_trusted and self._may_override_stops
+
+    def awaits_master(self, namespec: str) -> bool:
+        """Return whether a start should wait for a master, because it may belong elsewhere.
+
+        After a reboot, for example, the saved instructions do not show a failover.
+        """
+        run = self.run(namespec)
+        ran_here = run is not None and run.incarnation == self.incarnation
+        return not self.has_master and not (ran_here and self.why_not_in_place(namespec) is None)
+
+    def why_not_in_place(self, namespec: str) -> Rejection | None:
+        """Return why this host may not start a program with `failover` by itself, or None."""
+        instruction = self.instruction(namespec)
+        if instruction.assigned_to:
+            is_known = self.has_master and not instruction.is_held
+            return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
+        if instruction.self_fence_s:
+            return Rejection.SELF_FENCED
+        prefix = f"{namespec.partition(':')[0]}:"
+        siblings = (each for name, each in self._instructions.items() if name.startswith(prefix))
+        has_left = self._has_left(instruction) or any(
+            each.shares_host and each.is_sequenced and self._has_left(each) for each in siblings
+        )
+        was_here = instruction.is_assigned_here or self.run(namespec) is not None
+        return None if was_here and not has_left else Rejection.NOT_HOME
+
+    def _has_left(self, instruction: Instruction) -> bool:
+        """Return whether the master may be running a program on another host.
+
+        A member receives the stop command of a move earlier than the new host.
+        """
+        run = self.run(instruction.namespec)
+        was_taken = run is not None and run.phase is Phase.STOPPED_BY_COMMAND
+        is_moving = was_taken and not instruction.is_assigned_here
+        return not instruction.is_held and (is_moving or bool(instruction.assigned_to))
+
+    def withdraw_stop(self, namespec: str) -> bool:
+        """Undo a `supervisorctl stop` on this host; return whether there was one.
+
+        The master then starts the program again, as it does after `supervisorctl update`.
+        """
+        if namespec not in self._local_stops or self.run(namespec) is None:
+            return False
+        if self.is_stopped(namespec):
+            return False
+        self._forget_local_stop(namespec)
+        self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0)
+        return True
 
     # --- stops -----------------------------------------------------------------------------
 
@@ -794,6 +870,10 @@ class RunTracker:
         if self.instruction(namespec).surplus_of:
             return Rejection.SURPLUS
         return Rejection.DISABLED if self.instruction(namespec).is_disabled else None
+
+    def _has_failover(self, namespec: str) -> bool:
+        group = namespec.partition(":")[0]
+        return bool(self._failover_by_name.get(group, self._failover_by_pattern.find(group)))
 
     def _is_unchecked(self, namespec: str) -> bool:
         group = namespec.partition(":")[0]

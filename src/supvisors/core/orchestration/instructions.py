@@ -24,7 +24,7 @@ from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
-from supvisors.domain.model import CheckKind, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import CheckKind, Distribution, ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     Instruction,
@@ -242,6 +242,14 @@ class HostInstructions:
                 instruction,
                 assigned_to=location.address,
                 is_stopped_elsewhere=location.stopped_at >= max(1, desired.start.timestamp),
+            )
+        if rule.has_failover:
+            distribution = self._processes.rules.application(group).distribution
+            instruction = replace(
+                instruction,
+                has_replicas=not rule.single,
+                is_assigned_here=location is not None and location.address == self._local.name,
+                shares_host=distribution is Distribution.SINGLE_INSTANCE,
             )
         is_excluded = not rule.lists(self._local.name, self._labels)
         is_one_shot = rule.is_one_shot(self._local_programs[namespec])

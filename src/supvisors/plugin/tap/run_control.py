@@ -60,6 +60,11 @@ _REJECTIONS: Final = {
         "{0} has self_fence in the rules, so only the master may start it. Hint: run "
         "'supvisors start {0}'"
     ),
+    Rejection.NOT_HOME: (
+        "{0} has failover in the rules and may belong on another host, and this command cannot "
+        "ask the master. Hint: run 'supvisors start {0}' on a director. Without a master, start it "
+        "on the host that last ran it, or run 'supvisors start {0} --here'"
+    ),
     Rejection.NO_LEASE: (
         "{0} has self_fence in the rules, and this host has no lease yet. Hint: if this lasts, "
         "check that the master reaches a majority of the directors"
@@ -274,7 +279,7 @@ class RunControl:
             yield
             return
         if rejection := self._guard.wrap(self._begin_run, None)(hooks, command):
-            raise self._fault(hooks, rejection)
+            raise self.fault(hooks, rejection)
         spawns = hooks.spawns
         error = "Supervisor did not spawn the process"
         try:
@@ -298,13 +303,18 @@ class RunControl:
             return self.tracker.start_by_command(hooks.namespec, command)
         return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
 
-    def _fault(self, hooks: ProcessHooks, rejection: Rejection) -> RPCError:
+    def fault(self, hooks: ProcessHooks, rejection: Rejection) -> RPCError:
+        """Return Supervisor's fault for a rejected start."""
         if rejection is Rejection.LEAVING:
             return RPCError(Faults.SHUTDOWN_STATE)
-        if rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES:
+        runs_here = rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES
+        if runs_here or rejection is Rejection.ELSEWHERE:
             return RPCError(Faults.ALREADY_STARTED, hooks.namespec)
         program = self.tracker.instruction(hooks.namespec).surplus_of
-        text = _REJECTIONS[rejection].format(hooks.namespec, program)
+        return self.start_fault(_REJECTIONS[rejection].format(hooks.namespec, program))
+
+    def start_fault(self, text: str) -> RPCError:
+        """Log why a start command has failed, and return its fault."""
         self._guard.log("warn", f"rejected a start command: {text}")
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
 
@@ -319,6 +329,8 @@ class RunControl:
         instruction = self.tracker.instruction(hooks.namespec)
         if instruction.surplus_of:
             reason = f"which is above the count of {instruction.surplus_of}"
+        elif self.tracker.is_placed_by_master(hooks.namespec):
+            return False
         elif instruction.assigned_to:
             reason = f"which is assigned to {instruction.assigned_to}"
         elif instruction.is_excluded and self.tracker.run(hooks.namespec) is None:

@@ -11,34 +11,45 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
+from supervisor import rpcinterface
+from supervisor.states import RUNNING_STATES
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.tap.process_hooks import find_hooks
+from supvisors.plugin.rpc.forwarding import PendingCalls
+from supvisors.plugin.tap.failover_start import FailoverStart
+from supvisors.plugin.tap.process_hooks import find_hooks, hooks_of
 from supvisors.plugin.tap.run_control import RunControl
 
 
-def check_start_commands(guard: Guard, runs: RunControl) -> None:
+def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) -> None:
     """Patch Supervisor's start commands to follow the cluster's rules.
 
-    `startProcess` records the start or rejects it with a reason. `start all` skips the programs
-    that belong on other hosts.
+    `startProcess` records the start, passes it to the master or rejects it with a reason.
+    `start all` skips the programs that belong on other hosts.
     """
-    interface = SupervisorNamespaceRPCInterface
+    interface = rpcinterface.SupervisorNamespaceRPCInterface
     start_one: Callable[..., Any] = interface.startProcess
     start_all: Callable[..., Any] = interface.startAllProcesses
     if hasattr(start_one, "supvisors"):
         return
     find = guard.wrap(find_hooks, None)
+    is_job_of_other_host = guard.wrap(runs.tracker.is_job_of_other_host, False)
     is_skipped = guard.wrap(runs.is_skipped_by_start_all, False)
+    is_placed_by_master = guard.wrap(runs.tracker.is_placed_by_master, False)
 
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
     def startProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
         hooks = find(self.supervisord, name)
         if hooks is None or hooks.is_started_by_agent:
             return start_one(self, name, wait)
-        with runs.starting(hooks):
-            return start_one(self, name, wait)
+
+        def start_here() -> Any:
+            with runs.starting(hooks):
+                return start_one(self, name, wait)
+
+        if is_placed_by_master(hooks.namespec):
+            return FailoverStart(runs, calls, hooks, start_here, wait=bool(wait)).begin()
+        return start_here()
 
     @functools.wraps(start_all)
     def startAllProcesses(self: Any, wait: bool = True) -> Any:  # noqa: N802
@@ -48,6 +59,13 @@ def check_start_commands(guard: Guard, runs: RunControl) -> None:
         ]
         return start_all(filtered, wait)
 
+    def needs_start(process: Any) -> bool:
+        hooks = hooks_of(process)
+        if hooks is not None and is_job_of_other_host(hooks.namespec):
+            return False
+        return process.get_state() not in RUNNING_STATES
+
+    rpcinterface.isNotRunning = needs_start  # it selects the processes of a group
     startProcess.supvisors = True  # type: ignore[attr-defined]
     interface.startProcess = startProcess
     interface.startAllProcesses = startAllProcesses

@@ -15,8 +15,19 @@ from supervisor.http import NOT_DONE_YET
 
 from supvisors.domain.runs import ACTIVE_PHASES
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.tap.process_hooks import find_hooks, hooks_of
+from supvisors.plugin.tap.process_hooks import ProcessHooks, find_hooks, hooks_of
 from supvisors.plugin.tap.run_control import RunControl
+
+
+def _until_next_spawn(hooks: ProcessHooks, response: Any) -> Any:
+    """End the wait for a stop also if the master has started the process between two polls."""
+    spawns = hooks.spawns
+
+    @functools.wraps(response)
+    def poll() -> Any:
+        return hooks.spawns != spawns or response()
+
+    return poll if callable(response) else response
 
 
 def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
@@ -32,8 +43,10 @@ def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
     @functools.wraps(stop_one)  # Supervisor shows the docstring to its users
     def stopProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802
         hooks = find(self.supervisord, name)
-        if hooks is None or not cancel_restart(hooks):
+        if hooks is None:
             return stop_one(self, name, wait)
+        if not cancel_restart(hooks):
+            return _until_next_spawn(hooks, stop_one(self, name, wait))
 
         def wait_until_stopped() -> Any:
             run = runs.tracker.run(hooks.namespec)
@@ -51,4 +64,3 @@ def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
     stopProcess.supvisors = True  # type: ignore[attr-defined]
     interface.stopProcess = stopProcess
     rpcinterface.isRunning = is_running_or_restarting  # it selects the processes of a group
-    rpcinterface.isNotRunning = lambda process: not is_running(process)  # and this, for a start
