@@ -13,7 +13,7 @@ from tests.package.debian_root import ROOT
 from tests.runner.requirements import REQUIREMENTS, is_available
 
 LOGS = ROOT / "build" / "drill"
-ROW = "{:<23} {:<16} {:<7} {:>8} {:>8}  {}"
+ROW = "{:<23} {:<16} {:<7} {:>8} {:>8} {:>8}  {}"
 
 
 def run_event(cluster: Cluster, name: str) -> bool:
@@ -34,10 +34,14 @@ def run_event(cluster: Cluster, name: str) -> bool:
         errors.append(str(error) if target else f"before the event: {error}")
     seen = cluster.observer.since(begin_s)
     failures = (seen.failures() if target else []) or errors
+    restarts = seen.restarts(event.faulty)
+    if restarts and event.is_harmless:
+        failures.append(f"restarted without a fault: {', '.join(restarts)}")
+    count = len(restarts) if event.faulty else "-"
     hosts = "+".join(sorted({copy.host for copy in seen.copies[-1][1]})) or "-"
     times = (f"{seen.outage_s():.1f} s", f"{seen.overlap_s():.1f} s")
     result = f"FAILED: {'; '.join(failures)}" if failures else "passed"
-    print(ROW.format(name, target, hosts, *times, result), flush=True)
+    print(ROW.format(name, target, hosts, *times, count, result), flush=True)
     cluster.save_logs(LOGS / name)
     return not failures
 
@@ -57,7 +61,9 @@ def main() -> int:
 
     begin_s = time.monotonic()
     failed = []
-    print(ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "OVERLAP", "RESULT"), flush=True)
+    print(
+        ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "OVERLAP", "RESTARTS", "RESULT"), flush=True
+    )
     while pending:
         with running_cluster(is_fast=options.fast) as cluster:
             while pending:

@@ -23,14 +23,23 @@ PAUSE_S = 10.0
 REDIS_OUTAGE_S = 90.0
 #: How long the last host runs alone, so that it can react to the shutdown of the others.
 ALONE_S = 10.0
+#: How long the fault of a side program lasts. It exceeds three crashes, and Supervisor's retries.
+SIDE_FAULT_S = 12.0
 
 
 @dataclass(frozen=True)
 class Event:
-    """A fault, and a preparation that is not measured and leaves the service running."""
+    """A fault, and a preparation that is not measured and leaves the service running.
+
+    Attributes:
+        faulty: the programs that the fault hits, or none if it hits a whole host.
+        is_harmless: the event fails if any other program is restarted.
+    """
 
     apply: Callable[[Cluster, Host], None]
     prepare: Callable[[Cluster], None] = lambda _: None
+    faulty: tuple[str, ...] = ()
+    is_harmless: bool = False
 
 
 def set_kill_mode(cluster: Cluster, *, mode: str) -> None:
@@ -163,6 +172,32 @@ def redis_outage(cluster: Cluster, host: Host) -> None:
         each.run("mv /srv/shop/redis.away /srv/shop/redis.conf")
 
 
+def kill_mailer_three_times(cluster: Cluster, host: Host) -> None:
+    for _ in range(3):
+        host.wait_for("supervisorctl status shop:mailer | grep RUNNING")
+        send_signal(cluster, host, program="mailer", number=signal.SIGKILL)
+
+
+def break_everywhere(cluster: Cluster, host: Host, *, program: str) -> None:
+    with _ending(host, program):
+        for each in cluster.hosts.values():
+            each.run(f"touch /run/{program}.fault")
+    pause(SIDE_FAULT_S)
+    for each in cluster.hosts.values():
+        each.run(f"rm /run/{program}.fault")
+
+
+def run_one_shot(cluster: Cluster, host: Host) -> None:
+    host.run("rm -f /run/warmup && supervisorctl start shop:warmup")
+    cluster.wait_for_service()
+    assert host.run("cat /run/warmup") == "done", "the one-shot program was repeated"
+
+
+def restart_on_each_host(cluster: Cluster, _: Host) -> None:
+    for each in cluster.hosts.values():
+        each.run("supervisorctl restart shop:mailer")
+
+
 def staged_shutdown(cluster: Cluster, first: Host) -> None:
     """Shut down all hosts in turn. The first two must then run the service without the last."""
     _shut_down(first)
@@ -192,10 +227,24 @@ EVENTS = {
     "power-cut-master": Event(power_cut, partial(set_role, is_master=True)),
     "pause": Event(pause_host),
     "partition": Event(partition),
-    "crash": Event(partial(send_signal, program="celery", number=signal.SIGKILL)),
-    "sigterm": Event(partial(send_signal, program="gunicorn", number=signal.SIGTERM)),
-    "hang": Event(hang),
-    "full-disk": Event(full_disk),
-    "redis-outage": Event(redis_outage),
+    "crash": Event(
+        partial(send_signal, program="celery", number=signal.SIGKILL), faulty=("celery",)
+    ),
+    "sigterm": Event(
+        partial(send_signal, program="gunicorn", number=signal.SIGTERM), faulty=("gunicorn",)
+    ),
+    "hang": Event(hang, faulty=("gunicorn",)),
+    "full-disk": Event(full_disk, faulty=("celery",)),
+    "redis-outage": Event(redis_outage, faulty=("redis", "celery")),
+    **{
+        name: Event(apply, faulty=(program,), is_harmless=True)
+        for name, apply, program in (
+            ("worker-killed", kill_mailer_three_times, "mailer"),
+            ("bad-job", partial(break_everywhere, program="mailer"), "mailer"),
+            ("broken-dashboard", partial(break_everywhere, program="dashboard"), "dashboard"),
+            ("one-shot", run_one_shot, "warmup"),
+            ("restart-script", restart_on_each_host, "mailer"),
+        )
+    },
     "staged-shutdown": Event(staged_shutdown),
 }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -57,6 +57,11 @@ class Observations:
         """Return the total time during which any program had two copies."""
         samples = itertools.pairwise([*self.copies, (self.end_s, frozenset[Copy]())])
         return sum(end_s - begin_s for (begin_s, now), (end_s, _) in samples if duplicated(now))
+
+    def restarts(self, faulty: Collection[str]) -> list[str]:
+        """Return the program of each copy that appeared in the period, except the faulty ones."""
+        new = {copy for _, copies in self.copies for copy in copies} - self.copies[0][1]
+        return sorted(copy.program for copy in new if copy.program not in faulty)
 
     def is_available(self) -> bool:
         """Return whether the service responded steadily at the end of the period."""

@@ -20,7 +20,7 @@ from tests.package.hosts import Host
 
 #: The network namespace from which the requests are sent.
 CLIENT = "client"
-PROGRAMS = ("redis", "celery", "gunicorn", "nginx", "supvisors-ip")
+PROGRAMS = ("redis", "celery", "gunicorn", "nginx", "supvisors-ip", "mailer", "dashboard")
 #: The floating address in `shop/supervisor.conf`.
 SERVICE_IP = "10.77.0.50"
 UNIT_CGROUP = "system.slice/supervisor.service"

@@ -58,3 +58,9 @@ def test_only_a_status_during_the_outage_shows_that_it_was_detected() -> None:
 
 def test_outage_in_which_no_host_shows_a_status_is_not_healthy() -> None:
     assert replace(minute((20, 40)), health=[(10, "Healthy")]).failures() == []
+
+
+def test_restarts_count_the_new_copies_of_programs_without_a_fault() -> None:
+    moved = frozenset(copy._replace(host="beta") for copy in ONE)
+    seen = replace(minute(), copies=[(0, ONE), (10, frozenset()), (20, moved), (30, moved)])
+    assert seen.restarts(faulty=["nginx"]) == ["redis"]
