@@ -5,7 +5,7 @@
 
 cmake_minimum_required(VERSION 3.16)
 # CMake accepts only numbers, so this version lacks a suffix such as ".dev0".
-project(supvisors VERSION 2.0.0 LANGUAGES CXX)
+project(supvisors VERSION 3.0.0 LANGUAGES CXX)
 
 option(SUPVISORS_EXAMPLES "Build the examples" ON)
 option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)

@@ -215,7 +215,8 @@ class RulesSource:
                 self._file_digest = version, rules.digest if rules is not None else None
         except OSError:
             return  # deleting the file is a valid way to use only the stored rules
-        if self._file_digest[1] != stored.digest:
+        # The stored digest can be from a release with other defaults.
+        if self._file_digest[1] != (self.parse(stored) or stored).digest:
             file = " ".join(paths)
             yield Notice(
                 "rules_file_not_applied",

@@ -57,7 +57,7 @@ from supvisors.core.protocol.messages import (
 from supvisors.core.protocol.records import DesiredState
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
-VERSION: Final = 4
+VERSION: Final = 5
 #: The reason under which messages of another bus version are counted.
 VERSION_MISMATCH: Final = "incompatible protocol version"
 #: The size limit of a heartbeat or record. A longer record is not sent, so peers detect a gap and

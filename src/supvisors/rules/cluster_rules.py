@@ -1,7 +1,7 @@
 """The parsed rules of a cluster, and the lookup of the rule for a process.
 
 The lookup depends only on names, not on their order in the file. The same rules must have the same
-digest on every host, in every process and in every release.
+digest on every host, in every process and in every release with the same defaults.
 """
 
 from __future__ import annotations
