@@ -112,4 +112,4 @@ def test_without_agent_and_master_only_the_home_starts_unfenced_programs(hosts: 
     assert "Hint: " in fenced.result().faultString
     assert (copies(hosts, "shop:db"), copies(hosts, "shop:ip")) == (["hub"], [])
     ctl(hosts, "hub", "start supvisors")
-    pids_at(hosts, "hub")
+    hosts.by_name["hub"].wait_state("shop:ip", "RUNNING")
