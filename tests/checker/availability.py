@@ -14,7 +14,7 @@ from tests.checker.causes import Causes, stops_application
 from tests.checker.convergence import is_held_up
 from tests.checker.failures import RESTARTING, conciliations, may_be_given_up
 from tests.checker.health import HEALTH_RESTART_WINDOW_S
-from tests.checker.history import Ending, FaultKind, Origin, Run
+from tests.checker.history import Ending, FaultKind, Origin
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.slots import Cluster, Slot
 
@@ -61,7 +61,8 @@ def _check_service(
 ) -> None:
     since_s = moments_s[0]
     for at_s, next_s in pairwise(moments_s):
-        copies = [run for run in slot.alive(at_s) if _works(cluster, slot, run, at_s)]
+        working = (run for run in slot.alive(at_s) if cluster.works(slot, run, at_s))
+        copies = [run for run in working if at_s < run.stopping_s]
         is_owed = len(copies) != 1 and _is_owed(cluster, causes, slot, at_s)
         hosts = _usable_hosts(cluster, slot, at_s) if is_owed else []
         if not hosts:
@@ -77,14 +78,6 @@ def _check_service(
             )
             report.add(violation, _exemption(slot, at_s))
             return
-
-
-def _works(cluster: Cluster, slot: Slot, run: Run, at_s: float) -> bool:
-    return (
-        slot.ready_s(run) <= at_s < run.stopping_s
-        and not any(lapse.start_s <= at_s < lapse.end_s for lapse in run.lapses)
-        and run.host not in cluster.sick_hosts(slot, at_s)
-    )
 
 
 def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:

@@ -23,8 +23,10 @@ from tests.checker.failures import (
     Failure,
     cleared_s,
     conciliations,
+    departures,
     failures_of,
     idle_s,
+    late_arrivals,
     may_restart,
     rivals,
     rules_changes_s,
@@ -107,9 +109,10 @@ class Causes:
         self.of_stop: dict[Run, list[Cause]] = {}
         self._all: dict[Slot, list[Cause]] = {}
         self._used: set[Cause] = set()
-        self.failovers = {
-            name: list(self._failovers(name)) for name in cluster.configuration.applications
-        }
+        names = cluster.configuration.applications
+        self.failovers = {name: list(self._failovers(name)) for name in names}
+        self._departures = {name: list(departures(cluster, name)) for name in names}
+        self._late_arrivals = {name: list(late_arrivals(cluster, name)) for name in names}
         for slot in cluster.slots:
             causes = [*self._requests(slot), *self._replacements(slot), *self._strategies(slot)]
             causes += [_for_slot(cause, slot) for cause in self.failovers[slot.application]]
@@ -303,8 +306,9 @@ class Causes:
     def _strategies(self, slot: Slot) -> Iterator[Cause]:
         """Yield the causes that come from failures anywhere in the application."""
         failures = self.application_failures(slot, RunningFailureStrategy.RESTART_APPLICATION)
-        for failure in [*failures, *self._departures(slot)]:
-            if failure.slot is not slot:
+        late = self._late_arrivals[slot.application]
+        for failure in [*failures, *self._departures[slot.application], *late]:
+            if failure.slot is not slot or failure in late:
                 pause_s = failure.slot.longest_pause_s(failure.at_s)
                 lasting_s = max(pause_s + 1.0, self._cluster.deadlines.recovery_s)
                 known_s = self._calm_after(failure.at_s, lasting_s=lasting_s)
@@ -319,14 +323,6 @@ class Causes:
                 at_s = cleared_s(self._cluster, Failure(other, run, run.end_s, is_loss=False))
                 cause = self._cause(Kind.ORDERED_FAILOVER, at_s, None)
                 yield _for_slot(replace(cause, after=frozenset({Ending.COMPLETED})), slot)
-
-    def _departures(self, slot: Slot) -> Iterator[Failure]:
-        """Yield the failures for which the colocated application of a slot may leave its home."""
-        cluster = self._cluster
-        for member in cluster.members(slot.application) if cluster.is_colocated(slot) else ():
-            for run in member.runs if member.rule.required else ():
-                if run.has_failed and may_restart(cluster, member, run.end_s):
-                    yield Failure(member, run, min(run.stopping_s, run.end_s), is_loss=False)
 
     def _failovers(self, application: str) -> Iterator[Cause]:
         """Yield a cause for each event that may leave an application without a live process."""

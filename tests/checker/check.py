@@ -12,6 +12,7 @@ from tests.checker.commands import check_commands
 from tests.checker.convergence import check_convergence
 from tests.checker.health import check_health
 from tests.checker.history import History
+from tests.checker.no_harm import check_no_harm
 from tests.checker.ordering import (
     check_application_order,
     check_rolling_restarts,
@@ -45,5 +46,6 @@ def check(history: History, now_s: float) -> Report:
     check_commands(cluster, causes, report)
     check_convergence(cluster, causes, report)
     check_availability(cluster, causes, report)
+    check_no_harm(cluster, causes, report)
     report.violations.sort(key=lambda violation: violation.at_s)
     return report

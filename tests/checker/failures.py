@@ -16,6 +16,8 @@ RESTARTING: Final = (
     RunningFailureStrategy.RESTART_APPLICATION,
 )
 HOST_ENDINGS: Final = (Ending.POWER_LOST, Ending.SHUT_DOWN)
+#: For at most this long after a move, the fault of a side program may be blamed on the new place.
+NEW_PLACE_S: Final = 600.0
 
 
 @dataclass(frozen=True)
@@ -44,6 +46,42 @@ def may_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
 def must_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
     """Return whether a slot has a restarting strategy from a time on."""
     return cluster.strategies(slot, at_s, NEVER).issubset(RESTARTING)
+
+
+def is_new_place(cluster: Cluster, slot: Slot, run: Run) -> bool:
+    """Return whether a run's fault may be that of a place to which its application has just moved.
+
+    An explicit `required = false` says that the application does without the program anywhere.
+    """
+    at_s = min(slot.overdue_s(run), run.end_s)
+    place = cluster.place(slot, run.host)
+    members = cluster.members(slot.application)
+    runs = [each for member in members for each in member.runs if each.start_s <= at_s]
+    away_s = [each.start_s for each in runs if cluster.place(slot, each.host) != place]
+    if not away_s or not (slot.rule.required or slot.rule.infers_required):
+        return False
+    arrived_s = min((each.start_s for each in runs if each.start_s > max(away_s)), default=at_s)
+    return at_s <= cluster.timeline.calm_after(arrived_s) + NEW_PLACE_S
+
+
+def departures(cluster: Cluster, application: str) -> Iterator[Failure]:
+    """Yield the failures for which a colocated application may leave its home."""
+    for slot in filter(cluster.is_colocated, cluster.members(application)):
+        for run in slot.runs:
+            if not (run.has_failed and may_restart(cluster, slot, run.end_s)):
+                continue
+            if slot.rule.required or is_new_place(cluster, slot, run):
+                yield Failure(slot, run, min(run.stopping_s, run.end_s), is_loss=False)
+
+
+def late_arrivals(cluster: Cluster, application: str) -> Iterator[Failure]:
+    """Yield the missed readiness deadlines for which an application may leave a new home."""
+    for slot in filter(cluster.is_colocated, cluster.members(application)):
+        for run in slot.runs:
+            at_s = slot.overdue_s(run)
+            is_late = at_s < run.end_s and may_restart(cluster, slot, at_s)
+            if is_late and is_new_place(cluster, slot, run):
+                yield Failure(slot, run, at_s, is_loss=False)
 
 
 def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:

@@ -20,6 +20,7 @@ class Property(StrEnum):
     COMMANDS = "commands"
     CONVERGENCE = "convergence"
     AVAILABILITY = "availability"
+    NO_HARM = "no-harm"
 
 
 class Exemption(StrEnum):

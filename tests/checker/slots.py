@@ -201,6 +201,14 @@ class Cluster:
             if host in slot.hosts or any(run.host == host for run in slot.alive(at_s))
         }
 
+    def works(self, slot: Slot, run: Run, at_s: float) -> bool:
+        """Return whether a live run is ready, passes its checks and is not on a sick host."""
+        return (
+            slot.ready_s(run) <= at_s
+            and not any(lapse.start_s <= at_s < lapse.end_s for lapse in run.lapses)
+            and run.host not in self.sick_hosts(slot, at_s)
+        )
+
     def last_runs(self, slot: Slot, at_s: float) -> list[Run]:
         """Return the copies that ended last, of which any may have been the master's."""
         last = slot.last_ended(at_s)

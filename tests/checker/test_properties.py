@@ -81,7 +81,9 @@ def test_retry_must_respect_the_restart_limit(limit: int, violations: set[str]) 
     assert crash_loop([0.1, 1, 2], restart_limit=limit).violations() == violations
 
 
-@pytest.mark.parametrize(("stop_s", "violations"), [(0, set()), (200, {"cause/stop"})])
+@pytest.mark.parametrize(
+    ("stop_s", "violations"), [(0, set()), (200, {"cause/stop", "no-harm/interrupted"})]
+)
 def test_new_rules_must_not_apply_to_an_old_failure(stop_s: float, violations: set[str]) -> None:
     history = Builder({DB: rule(1, "CONTINUE"), WEB: rule()})
     history.run(DB, "alpha", 1, 50, Ending.CRASHED)

@@ -202,6 +202,15 @@ SCRIPTED_MUTANTS: Final = {
             commands=((30.0, "alpha", Action.START, "shop:web"),),
         ),
     ),
+    "moves-for-a-side-program": (
+        mutants.with_rules(lambda rule: replace(rule, required=True)),
+        "no-harm/interrupted",
+        Scenario(
+            rules=dict.fromkeys(("shop:web", "shop:worker"), rule("beta", "gamma")),
+            colocated=("shop",),
+            faults=(Fault(30.0, "crashes soon", ("shop:worker", "beta", "gamma"), 60.0),),
+        ),
+    ),
     "ignores-apart": (
         mutants.with_rules(lambda rule: replace(rule, apart="")),
         "placement/not-apart",
