@@ -321,6 +321,17 @@ def test_drain_stops_no_more_spread_programs_than_fit_elsewhere() -> None:
     assert sorted(shop.where("shop:web") + shop.where("shop:worker")) == ["beta", "gamma"]
 
 
+def test_failed_init_job_blocks_the_later_programs_after_an_operators_move() -> None:
+    job = '<program name="load"><wait_exit>true</wait_exit></program>'
+    shop = Shop("load web", job + sequenced(web=2))
+    shop.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
+    shop.started().breaks("load")
+    shop.ask_master("move", "shop", address="gamma")
+    shop.run_for(10)
+    assert shop.path("load")[:2] == ["beta", "gamma"]
+    assert shop.path("web") == ["beta"]
+
+
 def test_worker_stops_first_and_the_address_last() -> None:
     shop = Shop("ip redis web worker", sequenced(ip=2)).started()
     shop.ask_master("drain", "beta")

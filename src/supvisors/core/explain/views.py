@@ -21,7 +21,7 @@ from supvisors.core.protocol.records import (
     Key,
     slot_key,
 )
-from supvisors.core.reconciler import homes
+from supvisors.core.reconciler.homes import Unit
 from supvisors.core.reconciler.model import (
     FAILURES,
     RETRIES,
@@ -208,7 +208,7 @@ class Views:
             if self._slots.application_rule(name).is_colocated:
                 slots = [outcome.slot for outcome in self._reconciler.of_application(name)]
                 application = self._reconciler.application(name, ())
-                if len(places := homes.occupied(self.cluster(), application, slots)) > 1:
+                if len(places := Unit(self.cluster(), application, slots).occupied()) > 1:
                     yield name, places
 
     def plans(self) -> tuple[PlanStatus, ...]:

@@ -12,7 +12,6 @@ from typing import Final
 
 from supvisors.core import rejections
 from supvisors.core.protocol.records import Cause, CauseKind
-from supvisors.core.reconciler.cluster_end import CLUSTER_STRATEGIES, RESTART_INTERVAL_S
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
@@ -27,6 +26,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, obstacle
+from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES, RESTART_INTERVAL_S
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.domain.model import (
     BY_AUTOSTART,

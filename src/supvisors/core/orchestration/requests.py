@@ -23,8 +23,8 @@ from supvisors.core.protocol.records import (
     pattern_scope,
     slot_key,
 )
-from supvisors.core.reconciler import homes
 from supvisors.core.reconciler.apart import Occupancy
+from supvisors.core.reconciler.homes import Unit
 from supvisors.core.reconciler.model import IN_PROGRESS, Application, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.observe import is_moved_away
 from supvisors.core.reconciler.placement import (
@@ -618,7 +618,7 @@ class Requests:
             _check_apart(s for s in slots if local_host(cluster, application, s, cause))
             if slots and application.rule.is_colocated:
                 names = {slot.namespec for slot in slots}
-                slots = homes.for_request(cluster, application, names, cause)
+                slots = Unit(cluster, application, application.slots).for_request(names, cause)
             for slot in slots:
                 self._check_local_host(application, slot, cause)
                 self._check_home(slot, cause.address)

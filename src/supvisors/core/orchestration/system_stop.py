@@ -17,7 +17,7 @@ from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.orchestration.explain import describe_in_detail
 from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
 from supvisors.core.protocol.records import Cause, ClusterRecord
-from supvisors.core.reconciler.cluster_end import RESTART_INTERVAL_S
+from supvisors.core.reconciler.rounds import RESTART_INTERVAL_S
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address

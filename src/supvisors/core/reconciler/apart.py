@@ -57,7 +57,6 @@ def first_apart(
     """
     taken = set()
     for other in slots if slot.rule.apart else ():
-        active = [run for run in other.live_runs if run.is_active]
-        if other.rule.apart == slot.rule.apart and len(active) == 1:
-            taken.add(cluster.node(active[0].address))
+        if other.rule.apart == slot.rule.apart and len(other.active_runs) == 1:
+            taken.add(cluster.node(other.active_runs[0].address))
     return min(copies, key=lambda run: cluster.node(run.address) in taken)

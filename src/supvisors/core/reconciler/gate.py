@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from supvisors.core.protocol.records import (
-    APPLICATION_STARTS,
-    CauseKind,
-)
-from supvisors.core.reconciler import homes
+from supvisors.core.protocol.records import APPLICATION_STARTS, CauseKind
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
     Application,
@@ -20,15 +16,10 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.status import (
-    next_attempt,
-    restart_cause,
-)
+from supvisors.core.reconciler.observe import restart_cause
+from supvisors.core.reconciler.status import next_attempt
 from supvisors.domain.immutable import replace
-from supvisors.domain.model import (
-    StartingFailureStrategy,
-)
-from supvisors.domain.runs import Phase
+from supvisors.domain.model import StartingFailureStrategy
 
 #: The starts that follow the start sequence of the applications.
 AUTOMATIC_STARTS: Final = frozenset(
@@ -43,18 +34,17 @@ AUTOMATIC_STARTS: Final = frozenset(
 DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
 
 
-def apply_start_gate(
+def held_at_gate(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    """Hold back the programs that cannot start yet because of other programs."""
+) -> Iterator[Outcome]:
+    """Yield a new outcome for each program that cannot start yet because of other programs."""
     gate = _Gate(application, outcomes)
-    result = list(outcomes)
-    for index in sorted(range(len(outcomes)), key=lambda each: outcomes[each].slot.start_order):
-        outcome = outcomes[index]
-        if status := gate.holds(outcome) or _awaiting_retry(cluster, application, outcome):
-            result[index] = replace(outcome, status=status)
-        gate.add(result[index])
-    return result
+    for outcome in sorted(outcomes, key=lambda each: each.slot.start_order):
+        status = gate.holds(outcome) or _awaiting_retry(cluster, application, outcome)
+        held = status and replace(outcome, status=status)
+        gate.add(held or outcome)
+        if held:
+            yield held
 
 
 class _Gate:
@@ -84,7 +74,7 @@ class _Gate:
         status = outcome.status
         is_served = slot.program in self._served_pools
         if status.state in IN_PROGRESS:
-            is_stopping = homes.is_ending(status) or status.reason is Reason.PROGRAM_STOPPING
+            is_stopping = status.is_ending or status.reason is Reason.PROGRAM_STOPPING
             is_needed = not is_served and (slot.rule.required or not slot.rule.has_failover)
             if not is_stopping or slot.rule.wait_exit or (is_needed and _starts_again(outcome)):
                 self._in_progress = self._in_progress or outcome
@@ -151,10 +141,10 @@ def _last_to_end(application: Application, outcomes: Sequence[Outcome]) -> Outco
         is_left = home is not None and any(r.address not in home for r in outcome.slot.live_runs)
         is_shut_down = status.reason is Reason.HOST_SHUT_DOWN and not application.rule.is_spread
         is_in_doubt = status.state is State.WAITING
-        return is_shut_down or is_in_doubt or (is_left and homes.is_ending(status))
+        return is_shut_down or is_in_doubt or (is_left and status.is_ending)
 
     live = [outcome for outcome in outcomes if outcome.slot.live_runs]
-    is_ending = all(homes.is_ending(each.own_status) or is_leaving(each) for each in live)
+    is_ending = all(each.own_status.is_ending or is_leaving(each) for each in live)
     return next(filter(is_leaving, live), None) if is_ending else None
 
 
@@ -173,17 +163,13 @@ def _awaiting_retry(cluster: Cluster, application: Application, outcome: Outcome
 
 
 def _is_due_to_round(application: Application, outcome: Outcome) -> bool:
-    """Return whether a program starts for an automatic application restart, not for a command."""
-    slot = outcome.slot
-    run = slot.run
+    """Return whether a program starts because its whole application restarts or moves."""
+    run = outcome.slot.run
     if outcome.status.cause == application.record.cause:
         return True
-    # A start that the round interrupted keeps its own cause.
-    return (
-        run is not None
-        and run.round < application.record.round
-        and run.generation >= slot.desired.generation
-    )
+    if run is None or run.generation < outcome.slot.desired.generation:
+        return False
+    return run.round < application.record.round  # an interrupted start keeps its own cause
 
 
 def _is_in_service(outcome: Outcome) -> bool:
@@ -225,6 +211,5 @@ def is_outdated_and_late(outcome: Outcome) -> bool:
 
 def _is_switched_off_job(outcome: Outcome) -> bool:
     """Return whether an operator has stopped or disabled a job that had completed."""
-    run = outcome.slot.run
-    is_complete = run is not None and run.phase is Phase.COMPLETED
+    is_complete = outcome.slot.completed_run is not None
     return is_complete and outcome.status.state in (State.STOPPED, State.DISABLED)

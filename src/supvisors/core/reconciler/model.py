@@ -33,8 +33,6 @@ PENDING_MAX: Final = 64
 PENDING_PER_HOST_MAX: Final = 16
 #: A failover may exceed these limits by this number, so that it never waits behind other starts.
 PENDING_RESERVE: Final = 8
-#: The conciliation strategies that choose one of the running copies.
-KEEPS_ONE_COPY: Final = (ConciliationStrategy.SENICIDE, ConciliationStrategy.INFANTICIDE)
 
 
 class HostState(StrEnum):
@@ -130,6 +128,10 @@ class Cluster:
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""
         return self.hosts.get(name, _REMOVED_HOST)
+
+    def is_reporting(self, name: str) -> bool:
+        """Return whether the reports of a host are up to date."""
+        return self.host(name).state is HostState.REPORTING
 
     def with_runs(self, name: str, rule: ProcessRule, count: int) -> Cluster:
         """Return the cluster after `Host.with_runs` for one host, without copying the others."""
@@ -239,6 +241,22 @@ class Slot:
         return run if run is not None and run.is_active else None
 
     @property
+    def active_runs(self) -> list[RunRecord]:
+        """The live runs that are not ending."""
+        return [run for run in self.live_runs if run.is_active]
+
+    @property
+    def completed_run(self) -> RunRecord | None:
+        """The assigned run, if it has ended with an expected exit."""
+        return self.run if self.run is not None and self.run.phase is Phase.COMPLETED else None
+
+    @property
+    def unmet_outside(self) -> list[Unmet]:
+        """The unmet entries that belong to other applications."""
+        application = self.namespec.partition(":")[0]
+        return [each for each in self.unmet if each.entry.partition(":")[0] != application]
+
+    @property
     def first_unmet(self) -> Unmet | None:
         """The entry that decides its status: one that is not about to be met, if there is one."""
         return min(self.unmet, key=lambda each: each.is_expected) if self.unmet else None
@@ -254,6 +272,11 @@ class Slot:
         return self.rule.start_sequence if self.rule.start_sequence > 0 else math.inf
 
     @property
+    def wait_order(self) -> tuple[float, int]:
+        """A sort key that puts it after the programs for which its start may wait."""
+        return self.start_order, self.requires_depth
+
+    @property
     def stop_order(self) -> tuple[float, ...]:
         """Its place in the stop order of its application. The highest value stops first."""
         if not self.rule.has_failover:
@@ -261,6 +284,10 @@ class Slot:
         if self.kind is ProgramKind.FLOATING_ADDRESS and self.rule.stop_sequence is None:
             return (-math.inf,)
         return self.rule.stop_rank, self.requires_depth, self.priority, self.stop_wait_s
+
+    def with_run(self, run: RunRecord) -> Slot:
+        """Return the slot with a changed record of its assigned run; its timeouts continue."""
+        return replace(self, assignment=self.assignment and replace(self.assignment, run=run))
 
     def partner_on(self, node: str) -> str:
         """Return a program on a node from which this one must stay apart, or ''."""
@@ -382,6 +409,8 @@ class Reason(StrEnum):
 
 #: The reasons of a failed program that the master keeps trying to start.
 RETRIES: Final = frozenset({Reason.BACK_OFF, Reason.RETRYING})
+#: The reasons of a start that waits for the host of the previous run.
+AWAITS_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 #: The failures that are due to a program, and not to the absence of a host.
 OWN_FAILURES: Final = RETRIES | {
     Reason.START_FAILED,
@@ -405,6 +434,11 @@ class Status:
     subject: str = ""
     cause: Cause = NO_CAUSE
     deadline_s: float | None = None
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether the program's live runs are being stopped, by a command or by their host."""
+        return self.state in BEING_STOPPED or self.reason is Reason.FENCING
 
 
 @immutable

@@ -85,6 +85,13 @@ def is_superseded(application: Application, slot: Slot, run: RunRecord) -> bool:
     return run.generation < slot.desired.restart.timestamp or run.round < application.record.round
 
 
+def restart_cause(application: Application, slot: Slot, run: RunRecord) -> Cause | None:
+    """Return the round or the restart command that replaces a run, or None."""
+    if run.round < application.record.round:
+        return application.record.cause
+    return slot.desired.restart if is_superseded(application, slot, run) else None
+
+
 def is_final(slot: Slot, run: RunRecord) -> bool:
     """Return whether a run is stopping or has ended, and no start has been requested since."""
     return run.phase not in ACTIVE_PHASES and run.ended_at >= slot.desired.start.timestamp

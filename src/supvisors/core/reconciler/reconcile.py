@@ -13,25 +13,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from supvisors.core.protocol.records import (
-    Assignment,
-    Cause,
-    CauseKind,
-    RunRecord,
-)
-from supvisors.core.reconciler import cluster_end, homes, moves, rounds
+from supvisors.core.protocol.records import Assignment, Cause, CauseKind, Key, RunRecord
+from supvisors.core.reconciler import rounds
 from supvisors.core.reconciler.apart import Occupancy, first_apart
-from supvisors.core.reconciler.gate import DOWN_FOR_NOW, apply_start_gate, is_outdated_and_late
+from supvisors.core.reconciler.gate import DOWN_FOR_NOW, held_at_gate, is_outdated_and_late
+from supvisors.core.reconciler.homes import Unit
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
-    KEEPS_ONE_COPY,
     OWN_FAILURES,
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
     Application,
     Cluster,
     Command,
-    HostState,
     Outcome,
     Reason,
     Result,
@@ -39,22 +33,31 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.moves import EVACUATIONS, Moves, all_fit
 from supvisors.core.reconciler.observe import (
     as_replaced,
     fenced_s,
     is_moved_away,
-    is_superseded,
     observe,
+    restart_cause,
     with_assignment,
     with_self_fence,
     works_elsewhere,
 )
 from supvisors.core.reconciler.placement import pending_reserve
-from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
+from supvisors.core.reconciler.status import (
+    Attempt,
+    drain_of,
+    next_attempt,
+    own_status,
+    while_stopping,
+)
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
 
+#: The conciliation strategies that choose one of the running copies.
+_KEEPS_ONE_COPY: Final = (ConciliationStrategy.SENICIDE, ConciliationStrategy.INFANTICIDE)
 _PROGRAM_COMMANDS: Final = frozenset({CauseKind.STOP, CauseKind.RESTART, CauseKind.SCALE})
 
 
@@ -64,173 +67,357 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
     Return the updated records, the commands to send, and the status of each program or replica.
     """
     # Steps 1 and 2: observe the assigned runs, and adopt others.
-    slots = [observe(cluster, application, slot) for slot in application.slots]
-    outcomes = _assess(cluster, application, slots)
+    plan = _Plan(cluster, application, application.slots)
 
     # Step 3: stop, restart or move the application as a whole.
     endings: tuple[Cause, ...] = ()
     if cluster.may_act and application.is_managed:
-        endings = cluster_end.endings(cluster, application, outcomes)
-        application, outcomes = _next_round(cluster, application, outcomes)
+        endings = tuple(rounds.endings(cluster, application, plan.outcomes))
+        plan = plan.in_next_round()
     if cluster.may_act:
-        outcomes = _end_rolling_restarts(cluster, application, outcomes)
+        plan.end_rolling_restarts()
 
     # Step 4: apply the effects of the slots on each other.
-    outcomes = apply_start_gate(cluster, application, _apply_halt(cluster, outcomes))
-    occupancy, outcomes = _hold_nodes(cluster, application, outcomes)
-    outcomes = _apply_rolling_failure(outcomes)
-    if not cluster.may_act:
-        if application.rule.is_colocated:
-            outcomes = homes.reserve(cluster, application, outcomes)
-        return Result(application.record, tuple(outcomes))
+    occupancy = plan.hold_back_starts()
+    plan.pause_rolling_restarts()
 
     # Steps 5 and 6: request stops, and assign new runs.
-    outcomes = _resolve_conflicts(cluster, application, outcomes)
-    outcomes = _stop_in_order(cluster, application, outcomes)
-    outcomes = _stop_outdated(cluster, application, outcomes)
-    planned, outcomes = _start(cluster, application, outcomes, occupancy)
+    if cluster.may_act:
+        plan.resolve_conflicts()
+        plan.stop_in_order()
+        plan.stop_outdated()
+        plan.start(occupancy)
     if application.rule.is_colocated:
-        outcomes = homes.reserve(planned, application, outcomes)
-        application = moves.with_home(cluster, application, outcomes)
-    record, deadline_s = moves.forget(cluster, application, outcomes)
+        plan.put(*plan.unit().reserve(plan.outcomes))
+    if not cluster.may_act:
+        return Result(application.record, tuple(plan.outcomes))
+    record, deadline_s = Moves(cluster, plan.application, plan.outcomes).placement()
 
     # Step 7: send what the reports do not reflect yet.
-    outcomes = [_with_commands(cluster, o) if o.slot.assignment else o for o in outcomes]
+    outcomes = [_with_commands(cluster, o) if o.slot.assignment else o for o in plan.outcomes]
     outcomes = [_with_fence_deadline(cluster, outcome) for outcome in outcomes]
     return Result(record, tuple(outcomes), endings, deadline_s)
 
 
-def _assess(cluster: Cluster, application: Application, slots: Sequence[Slot]) -> list[Outcome]:
-    """Restrict the slots to the places that are open to them, and give each its own status."""
-    if not application.rule.is_colocated:
-        return _own_statuses(cluster, application, map(Occupancy(cluster, slots).apply, slots))
-    outcomes = _own_statuses(cluster, application, homes.confine(cluster, application, slots))
-    return moves.with_departure(cluster, application, outcomes)
+class _Plan:
+    """The outcome of each slot during one call of `reconcile()`, whose steps refine it.
 
-
-def _own_statuses(
-    cluster: Cluster, application: Application, slots: Iterable[Slot]
-) -> list[Outcome]:
-    statuses = ((slot, own_status(cluster, application, slot)) for slot in slots)
-    return [Outcome(slot, status, status) for slot, status in statuses]
-
-
-# --- step 3 --------------------------------------------------------------------------------
-
-
-def _next_round(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> tuple[Application, list[Outcome]]:
-    outcomes = _update_halts(cluster, application, outcomes)
-    record = rounds.next_record(cluster, application, outcomes)
-    if record == application.record:
-        return application, outcomes
-    next_application = replace(application, record=record)
-    slots = []
-    for before, outcome in zip(application.slots, outcomes, strict=True):
-        slot = outcome.slot
-        if slot.assignment is not None and rounds.is_autostarted(before, slot):
-            run = replace(slot.assignment.run, round=record.round)
-            slot = replace(slot, assignment=replace(slot.assignment, run=run))
-        slots.append(observe(cluster, next_application, slot))
-    outcomes = _assess(cluster, next_application, slots)
-    return next_application, _update_halts(cluster, next_application, outcomes)
-
-
-def _update_halts(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    result = []
-    for outcome in outcomes:
-        slot = rounds.update_halt(cluster, application, outcome)
-        result.append(outcome if slot is outcome.slot else replace(outcome, slot=slot))
-    return result
-
-
-def _end_rolling_restarts(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    """Let the remaining runs of a rolling restart satisfy it, once a replacement fails to start.
-
-    This is stored, so that no later command for the failed program can resume the restart.
+    It begins with the observed slots, each with the places that are open to it and its own status.
     """
-    failed = {
-        run.cause: outcome.slot.namespec
-        for outcome in outcomes
-        if (run := outcome.slot.run) and run.cause.at_a_time and _has_failed_to_start(outcome, run)
-    }
-    result = list(outcomes)
-    for index, outcome in enumerate(outcomes if failed else ()):
+
+    def __init__(self, cluster: Cluster, application: Application, slots: Iterable[Slot]) -> None:
+        self._cluster = cluster
+        self.application = application
+        self._outcomes: dict[Key, Outcome] = {}
+        slots = [observe(cluster, application, slot) for slot in slots]
+        if application.rule.is_colocated:
+            self._assess(Unit(cluster, application, slots).confine())
+            self.put(*Moves(cluster, application, self.outcomes).with_departure())
+        else:
+            self._assess(map(Occupancy(cluster, slots).apply, slots))
+
+    @property
+    def outcomes(self) -> list[Outcome]:
+        return list(self._outcomes.values())
+
+    @property
+    def _slots(self) -> list[Slot]:
+        return [outcome.slot for outcome in self._outcomes.values()]
+
+    def unit(self) -> Unit:
+        return Unit(self._cluster, self.application, self._slots)
+
+    def put(self, *outcomes: Outcome) -> None:
+        for outcome in outcomes:
+            self._outcomes[outcome.slot.key] = outcome
+
+    def _assess(self, slots: Iterable[Slot]) -> None:
+        for slot in slots:
+            status = own_status(self._cluster, self.application, slot)
+            self.put(Outcome(slot, status, status))
+
+    def _in_state(self, state: State) -> list[Outcome]:
+        return [outcome for outcome in self._outcomes.values() if outcome.status.state is state]
+
+    # --- step 3 ----------------------------------------------------------------------------
+
+    def in_next_round(self) -> _Plan:
+        """Return the plan for a new round if one begins now, and otherwise this plan."""
+        self._update_halts()
+        record = rounds.next_record(self._cluster, self.application, self.outcomes)
+        if record == self.application.record:
+            return self
+        slots = [
+            slot.with_run(replace(slot.run, round=record.round))
+            if slot.run and rounds.is_autostarted(before, slot)
+            else slot
+            for before, slot in zip(self.application.slots, self._slots, strict=True)
+        ]
+        plan = _Plan(self._cluster, replace(self.application, record=record), slots)
+        plan._update_halts()
+        return plan
+
+    def _update_halts(self) -> None:
+        self.put(*(rounds.update_halt(self._cluster, self.application, o) for o in self.outcomes))
+
+    def end_rolling_restarts(self) -> None:
+        """Let the remaining runs of a rolling restart satisfy it, once a replacement has failed.
+
+        This is stored, so that no later command for the failed program can resume the restart.
+        """
+        failed = {
+            run.cause: each.slot.namespec
+            for each in self.outcomes
+            if (run := each.slot.run) and run.cause.at_a_time and _has_failed_to_start(each, run)
+        }
+        for slot in self._slots if failed else ():
+            restart = slot.desired.restart
+            run = slot.active_run
+            if restart in failed and run and run.generation < restart.timestamp:
+                skipped = replace(run, generation=restart.timestamp, skipped_for=failed[restart])
+                self._assess([slot.with_run(skipped)])
+
+    # --- step 4 ----------------------------------------------------------------------------
+
+    def hold_back_starts(self) -> Occupancy:
+        """Apply a halt and the start gate; return the nodes that programs with `apart` occupy.
+
+        Programs that restart keep their nodes, unless a partner without one would block them.
+        """
+        self._apply_gate()
+        unheld = self.outcomes
+        occupancy = Occupancy(self._cluster, self._slots)
+        if held := occupancy.hold_for_restarts(self.application, unheld):
+            self._assess(map(occupancy.apply, self._slots))
+            self._apply_gate()
+            if any(each.slot.namespec in held for each in self._in_state(State.BLOCKED)):
+                self.put(*unheld)
+                return Occupancy(self._cluster, self._slots)
+        return occupancy
+
+    def _apply_gate(self) -> None:
+        self.put(*_halted(self._cluster, self.outcomes))
+        self.put(*held_at_gate(self._cluster, self.application, self.outcomes))
+
+    def pause_rolling_restarts(self) -> None:
+        """Pause a rolling restart while a program that it has stopped is down, or has no host."""
+        down = filter(_fails_rolling_restart, self.outcomes)
+        failed = {outcome.status.cause: outcome.slot.namespec for outcome in down}
+        for outcome in self._in_state(State.OUTDATED):
+            if (cause := outcome.status.cause) in failed:
+                status = Status(State.READY, Reason.ROLLING_RESTART_FAILED, failed[cause], cause)
+                self.put(replace(outcome, status=status))
+
+    # --- step 5 ----------------------------------------------------------------------------
+
+    def _request_stop(self, slot: Slot, runs: Sequence[RunRecord], cause: Cause) -> None:
+        """Request the stop of each of a slot's `runs` that is still active."""
+        outcome = self._outcomes[slot.key]
+        assignment = outcome.slot.assignment
+        if assignment is None or not any(run.is_active for run in runs):
+            return
+        assigned, *others = (
+            replace(run, stop_requested=cause) if run.is_active and run in runs else run
+            for run in (assignment.run, *assignment.others)
+        )
+        assignment = replace(assignment, run=assigned, others=tuple(others))
+        self.put(replace(outcome, slot=with_assignment(self._cluster, outcome.slot, assignment)))
+
+    def _relocate(self, slot: Slot, runs: Sequence[RunRecord], cause: Cause) -> None:
+        self._request_stop(slot, runs, cause)
+        self.put(replace(self._outcomes[slot.key], status=Status(State.RELOCATING, cause=cause)))
+
+    def resolve_conflicts(self) -> None:
+        """Stop the extra copies of programs, for a command or for the conciliation strategy."""
+        unit = self.unit()
+        chosen = None
+        # Each choice can depend on the earlier ones.
+        for outcome in self.outcomes:
+            assignment = outcome.slot.assignment
+            if not assignment or not assignment.others or outcome.status.state is State.STOPPING:
+                continue
+            for run in assignment.others:
+                if cause := self._duplicate_stop_cause(outcome, run):
+                    self._request_stop(outcome.slot, [run], cause)
+            cause = self._conciliate(self._outcomes[outcome.slot.key])
+            chosen = chosen or cause
+        if chosen and self.application.rule.is_colocated:
+            kept = [o.slot for o in self.outcomes if o.slot.active_runs and not o.status.is_ending]
+            for slot in unit.strays(kept, chosen) if kept else ():
+                self._relocate(slot, slot.live_runs, chosen)
+
+    def _duplicate_stop_cause(self, outcome: Outcome, run: RunRecord) -> Cause | None:
+        """Return the move, restart or drain that stops an extra copy with any strategy, or None."""
         slot = outcome.slot
-        restart = slot.desired.restart
-        if slot.assignment is None or restart not in failed:
-            continue
-        run = slot.assignment.run
-        if run.is_active and run.generation < restart.timestamp:
-            run = replace(run, generation=restart.timestamp, skipped_for=failed[restart])
-            slot = replace(slot, assignment=replace(slot.assignment, run=run))
-            (result[index],) = _own_statuses(cluster, application, [slot])
-    return result
+        if is_moved_away(slot, run):
+            return slot.desired.move
+        if restart := restart_cause(self.application, slot, run):
+            return restart
+        # A drain need not move a duplicate if the assigned run is in service on an allowed host.
+        reasons = (Reason.NONE, Reason.ROLLING_RESTART_FAILED)
+        is_ready = outcome.status.state is State.READY and outcome.status.reason in reasons
+        is_allowed = slot.run is not None and slot.run.address in slot.candidates
+        if slot.desired.is_disabled or not (is_ready and is_allowed):
+            return None
+        return drain_of(self._cluster, run)
+
+    def _conciliate(self, outcome: Outcome) -> Cause | None:
+        """Apply the conciliation strategy; return the cause if it has chosen one of the copies."""
+        slot = outcome.slot
+        reported = (run for run in slot.active_runs if self._cluster.is_reporting(run.address))
+        copies = [run for run in reported if run.phase is not Phase.PENDING]
+        strategy = self._cluster.conciliation_strategy
+        if strategy is None:
+            self._stop_replaced_copy(outcome, copies)
+        if strategy is None or strategy is ConciliationStrategy.USER or len(copies) < 2:
+            return None
+        if slot.desired.is_disabled and strategy is not ConciliationStrategy.STOP:
+            is_youngest_kept = strategy is ConciliationStrategy.SENICIDE
+            strategy = strategy if is_youngest_kept else ConciliationStrategy.INFANTICIDE
+        copies.sort(key=lambda run: (slot.started_ms.get(run.address, 0), run.address))
+        if self.application.rule.is_colocated:
+            copies.sort(key=self.unit().conflict_order)
+        if strategy in _KEEPS_ONE_COPY:
+            preferred = copies[::-1] if strategy is ConciliationStrategy.SENICIDE else copies
+            slots = (each.slot for each in self._outcomes.values())
+            copies.remove(first_apart(self._cluster, slot, preferred, slots))
+        cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
+        self._request_stop(slot, copies, cause)
+        return cause if strategy in _KEEPS_ONE_COPY else None
+
+    def _stop_replaced_copy(self, outcome: Outcome, copies: list[RunRecord]) -> None:
+        """Stop the copies that a master has replaced, or else a replacement that has failed.
+
+        A replacement that is still starting decides nothing yet. It is stopped if a colocated
+        application has kept its old home, because it would split that application.
+        """
+        slot = outcome.slot
+        run = slot.run
+        replaced = [each for each in copies if each.is_replaced]
+        if run is None or not replaced:
+            return
+        cause = Cause(kind=CauseKind.HOST_RECONNECTED, address=replaced[0].address)
+        is_colocated = self.application.rule.is_colocated
+        has_moved = is_colocated and works_elsewhere(self._cluster, self.application, cause.address)
+        reported = slot.reported(run)
+        is_unhealthy = reported is not None and reported.health is HealthState.UNHEALTHY
+        has_failed = run in copies and (is_unhealthy or outcome.own_status.state is State.FAILED)
+        works = run in copies and run.has_started and not run.awaits_readiness
+        may_split = is_colocated and not run.has_started
+        if (has_failed or may_split) and not has_moved:
+            self._request_stop(slot, [run], cause)
+        elif has_failed or works or slot.completed_run:
+            self._request_stop(slot, replaced, cause)
+
+    def stop_in_order(self) -> None:
+        """Request the stop of the programs that come next in the application's stop order."""
+        stopping = sorted(self._in_state(State.STOPPING), key=lambda each: each.slot.stop_order)
+        highest = {each.status.cause: each.slot.stop_order for each in stopping}
+        for outcome in stopping:
+            cause = outcome.status.cause
+            stops_all = self._cluster.ending is not None or cause.kind is CauseKind.STOP_ALL
+            if stops_all and self.application.earlier_application:
+                continue
+            # A worker that finishes a long job must not delay the restart of another program.
+            is_separate = self.application.rule.failover and cause.kind in _PROGRAM_COMMANDS
+            first = highest[cause] if is_separate else stopping[-1].slot.stop_order
+            if outcome.slot.stop_order == first:
+                self._request_stop(outcome.slot, outcome.slot.live_runs, cause)
+
+    def stop_outdated(self) -> None:
+        """Stop the next programs of a rolling restart, drain or move, up to its limit."""
+        application = self.application
+        busy = [outcome.slot for outcome in self.outcomes if outcome.status.state in IN_PROGRESS]
+        # A replica that does not work goes first, so that a failure costs no replica that works.
+        outdated = sorted(self._in_state(State.OUTDATED), key=is_outdated_and_late, reverse=True)
+        for outcome in sorted(outdated, key=lambda each: each.slot.start_order):
+            slot = outcome.slot
+            cause = outcome.status.cause
+            is_evacuated = cause.kind in EVACUATIONS
+            if outcome.status.reason or (is_evacuated and application.moving_application):
+                continue
+            may_stop = len(busy) < max(1, cause.at_a_time)
+            if is_evacuated and application.rule.is_spread and not may_stop:
+                moving = [s for s in busy if not (s.active_run or s.desired.is_unwanted)]
+                may_stop = not any(_are_related(slot, other) for other in busy)
+                may_stop = may_stop and all_fit(self._cluster, application, [*moving, slot], cause)
+            if may_stop and slot.run is not None:
+                self._relocate(slot, [slot.run], cause)
+                busy.append(self._outcomes[slot.key].slot)
+
+    # --- step 6 ----------------------------------------------------------------------------
+
+    def start(self, occupancy: Occupancy) -> None:
+        """Choose a host and assign a new run to each program or replica that can start now."""
+        if not (startable := self._in_state(State.STARTABLE)):
+            return
+        loaded = dict(self._cluster.hosts)
+        pending = self._cluster.pending
+        self._cluster = replace(self._cluster, hosts=loaded)
+        for outcome in sorted(startable, key=lambda each: _placement_order(each.slot)):
+            slot = occupancy.apply(outcome.slot)
+            attempt = next_attempt(self._cluster, self.application, slot)
+            if attempt.host is None or self._cluster.now_s < slot.changed_s + attempt.pause_s:
+                continue  # another slot has just taken its place, which the next call will show
+            host = loaded[attempt.host]
+            reserve = pending_reserve(slot, attempt.cause)
+            busy = attempt.host if host.pending >= PENDING_PER_HOST_MAX + reserve else ""
+            if busy or pending >= PENDING_MAX + reserve:
+                status = Status(State.STARTABLE, Reason.THROTTLED, busy, attempt.cause)
+                self.put(replace(outcome, status=status))
+                continue
+            pending += 1
+            occupancy.add(slot, attempt.host)
+            host = host.with_runs(slot.rule, 0 if slot.reserved_on == attempt.host else 1)
+            loaded[attempt.host] = replace(host, pending=host.pending + 1)
+            self._assess([self._with_new_run(slot, attempt, attempt.host)])
+
+    def _with_new_run(self, slot: Slot, attempt: Attempt, host: str) -> Slot:
+        report = slot.reports.get(host)
+        run = RunRecord(
+            address=host,
+            incarnation=self._cluster.host(host).incarnation,
+            run_id=(report.highest_run_id if report is not None else 0) + 1,
+            generation=slot.desired.generation,
+            round=self.application.record.round,
+            cause=attempt.cause,
+            failures=attempt.failures,
+            is_retry=attempt.is_retry,
+        )
+        previous = slot.assignment
+        earlier = (previous.run, *previous.others) if previous is not None else ()
+        assignment = Assignment(
+            slot.namespec,
+            slot.replica,
+            with_self_fence(slot, run, slot.rule.self_fence),
+            others=tuple(as_replaced(self._cluster, each) for each in earlier if each.is_presumed),
+            failed_hosts=attempt.failed_hosts,
+            restart_attempts=attempt.restart_attempts,
+            halted_at=previous.halted_at if previous is not None else 0,
+            unhealthy_hosts=attempt.unhealthy_hosts,
+        )
+        return replace(slot, assignment=assignment, changed_s=self._cluster.now_s, reserved_on="")
+
+
+def _halted(cluster: Cluster, outcomes: list[Outcome]) -> Iterator[Outcome]:
+    """Stop the programs that have not been started since a failure stopped their application."""
+    cause = rounds.latest_halt(outcomes)
+    if cause is None:
+        return
+    halted = Status(State.STOPPED, Reason.HALTED, cause.subject, cause)
+    for outcome in outcomes:
+        slot = outcome.slot
+        # The failed program keeps its status, unless that awaits a restart which will not come.
+        is_waiting = outcome.status.reason is Reason.APPLICATION_RESTARTS
+        shows_failure = rounds.halt_cause(slot) is not None and not is_waiting
+        is_stopped = outcome.status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)
+        if slot.desired.generation <= cause.timestamp and not shows_failure and not is_stopped:
+            yield replace(outcome, status=while_stopping(cluster, slot, halted))
 
 
 def _has_failed_to_start(outcome: Outcome, run: RunRecord) -> bool:
     has_failed = outcome.status.reason in OWN_FAILURES and not outcome.slot.is_ready(run)
     return has_failed or run.was_late
-
-
-# --- step 4 --------------------------------------------------------------------------------
-
-
-def _apply_halt(cluster: Cluster, outcomes: list[Outcome]) -> list[Outcome]:
-    """Stop the programs that have not been started since a failure stopped their application."""
-    cause = rounds.latest_halt(outcomes)
-    if cause is None:
-        return outcomes
-    halted = Status(State.STOPPED, Reason.HALTED, cause.subject, cause)
-    return [
-        replace(outcome, status=while_stopping(cluster, outcome.slot, halted))
-        if outcome.slot.desired.generation <= cause.timestamp
-        and not _shows_own_failure(outcome)
-        and outcome.status.state not in (State.STOPPED, State.STOPPED_BY_OPERATOR)
-        else outcome
-        for outcome in outcomes
-    ]
-
-
-def _shows_own_failure(outcome: Outcome) -> bool:
-    """Return whether a program keeps its status, because its failure has stopped the application.
-
-    A crash after that failure does not restart the application, so nothing may wait for that.
-    """
-    is_waiting = outcome.status.reason is Reason.APPLICATION_RESTARTS
-    return rounds.halt_cause(outcome.slot) is not None and not is_waiting
-
-
-def _hold_nodes(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> tuple[Occupancy, list[Outcome]]:
-    """Let restarting programs keep their nodes, unless a partner without one would block them."""
-    slots = [outcome.slot for outcome in outcomes]
-    occupancy = Occupancy(cluster, slots)
-    if not (held := occupancy.hold_for_restarts(application, outcomes)):
-        return occupancy, outcomes
-    result = _own_statuses(cluster, application, map(occupancy.apply, slots))
-    result = apply_start_gate(cluster, application, _apply_halt(cluster, result))
-    if any(each.status.state is State.BLOCKED and each.slot.namespec in held for each in result):
-        return Occupancy(cluster, slots), outcomes
-    return occupancy, result
-
-
-def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
-    """Pause a rolling restart while a program that it has stopped is down, or has no host."""
-    failed = {o.status.cause: o.slot.namespec for o in filter(_fails_rolling_restart, outcomes)}
-    result = list(outcomes)
-    for index, outcome in enumerate(outcomes):
-        cause = outcome.status.cause
-        if outcome.status.state is State.OUTDATED and cause in failed:
-            status = Status(State.READY, Reason.ROLLING_RESTART_FAILED, failed[cause], cause)
-            result[index] = replace(outcome, status=status)
-    return result
 
 
 def _fails_rolling_restart(outcome: Outcome) -> bool:
@@ -242,189 +429,11 @@ def _fails_rolling_restart(outcome: Outcome) -> bool:
     return status.cause.at_a_time > 0 and (status.state in DOWN_FOR_NOW or is_without_host)
 
 
-# --- step 5 --------------------------------------------------------------------------------
-
-
-def _request_stop(
-    cluster: Cluster, outcome: Outcome, runs: Sequence[RunRecord], cause: Cause
-) -> Outcome:
-    """Return the outcome with a stop requested for each of `runs` that is still active."""
-    assignment = outcome.slot.assignment
-    if assignment is None or not any(run.is_active for run in runs):
-        return outcome
-    assigned, *others = (
-        replace(run, stop_requested=cause) if run.is_active and run in runs else run
-        for run in (assignment.run, *assignment.others)
-    )
-    assignment = replace(assignment, run=assigned, others=tuple(others))
-    return replace(outcome, slot=with_assignment(cluster, outcome.slot, assignment))
-
-
-def _resolve_conflicts(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    """Resolve the conflicts one by one, because each choice can depend on the earlier ones."""
-    result = list(outcomes)
-    for index, outcome in enumerate(outcomes):
-        result[index] = _resolve_conflict(cluster, application, outcome, result)
-    if application.rule.is_colocated:
-        for index, cause in homes.left_behind(cluster, application, outcomes, result):
-            outcome = _request_stop(cluster, result[index], result[index].slot.live_runs, cause)
-            result[index] = replace(outcome, status=Status(State.RELOCATING, cause=cause))
-    return result
-
-
-def _resolve_conflict(
-    cluster: Cluster, application: Application, outcome: Outcome, outcomes: Sequence[Outcome]
-) -> Outcome:
-    """Stop a program's extra copies, as required by a command or the conciliation strategy."""
-    slot = outcome.slot
-    is_stopping = outcome.status.state is State.STOPPING
-    if slot.assignment is None or not slot.assignment.others or is_stopping:
-        return outcome
-    for run in slot.assignment.others:
-        if (cause := _duplicate_stop_cause(cluster, application, outcome, run)) is not None:
-            outcome = _request_stop(cluster, outcome, [run], cause)
-
-    copies = [
-        run
-        for run in outcome.slot.live_runs
-        if run.is_active
-        and run.phase is not Phase.PENDING
-        and cluster.host(run.address).state is HostState.REPORTING
-    ]
-    strategy = cluster.conciliation_strategy
-    if strategy is None:
-        return _stop_replaced_copy(cluster, application, outcome, copies)
-    if len(copies) < 2 or strategy is ConciliationStrategy.USER:
-        return outcome
-    if slot.desired.is_disabled and strategy is not ConciliationStrategy.STOP:
-        is_youngest_kept = strategy is ConciliationStrategy.SENICIDE
-        strategy = strategy if is_youngest_kept else ConciliationStrategy.INFANTICIDE
-    copies.sort(key=lambda run: (slot.started_ms.get(run.address, 0), run.address))
-    if application.rule.is_colocated:
-        copies.sort(key=lambda run: homes.conflict_order(cluster, application, outcomes, run))
-    if strategy in KEEPS_ONE_COPY:
-        preferred = copies[::-1] if strategy is ConciliationStrategy.SENICIDE else copies
-        copies.remove(first_apart(cluster, slot, preferred, (each.slot for each in outcomes)))
-    cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
-    return _request_stop(cluster, outcome, copies, cause)
-
-
-def _stop_replaced_copy(
-    cluster: Cluster, application: Application, outcome: Outcome, copies: list[RunRecord]
-) -> Outcome:
-    """Stop the copies that a master has replaced, or else a replacement that has failed.
-
-    A replacement that is still starting decides nothing yet. It is stopped if a colocated
-    application has kept its old home, because it would split that application.
-    """
-    slot = outcome.slot
-    run = slot.run
-    replaced = [each for each in copies if each.is_replaced]
-    if run is None or not replaced:
-        return outcome
-    cause = Cause(kind=CauseKind.HOST_RECONNECTED, address=replaced[0].address)
-    is_colocated = application.rule.is_colocated
-    has_moved = is_colocated and works_elsewhere(cluster, application, cause.address)
-    may_split = is_colocated and not run.has_started
-    if may_split and not has_moved:
-        return _request_stop(cluster, outcome, [run], cause)
-    reported = slot.reported(run)
-    is_unhealthy = reported is not None and reported.health is HealthState.UNHEALTHY
-    if run in copies and (is_unhealthy or outcome.own_status.state is State.FAILED):
-        return _request_stop(cluster, outcome, replaced if has_moved else [run], cause)
-    works = run in copies and run.has_started and not run.awaits_readiness
-    if works or run.phase is Phase.COMPLETED:
-        return _request_stop(cluster, outcome, replaced, cause)
-    return outcome
-
-
-def _duplicate_stop_cause(
-    cluster: Cluster, application: Application, outcome: Outcome, run: RunRecord
-) -> Cause | None:
-    """Return the move, restart or drain that stops an extra copy of a program, or None.
-
-    Such a stop does not depend on the conciliation strategy.
-    """
-    slot = outcome.slot
-    if is_moved_away(slot, run):
-        return slot.desired.move
-    if is_superseded(application, slot, run):
-        is_earlier_round = run.round < application.record.round
-        return application.record.cause if is_earlier_round else slot.desired.restart
-    # A drain need not move a duplicate if the assigned run is in service on an allowed host.
-    reasons = (Reason.NONE, Reason.ROLLING_RESTART_FAILED)
-    is_ready = outcome.status.state is State.READY and outcome.status.reason in reasons
-    is_allowed = slot.run is not None and slot.run.address in slot.candidates
-    if slot.desired.is_disabled or not (is_ready and is_allowed):
-        return None
-    return drain_of(cluster, run)
-
-
-def _stop_in_order(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    """Request the stop of the programs that come next in the application's stop order."""
-    if cluster.ending is not None and application.earlier_application:
-        return outcomes
-    stopping = [each for each in outcomes if each.status.state is State.STOPPING]
-    stopping.sort(key=lambda each: each.slot.stop_order)
-    highest = {each.status.cause: each.slot.stop_order for each in stopping}
-
-    def is_next(outcome: Outcome) -> bool:
-        cause = outcome.status.cause
-        if cause.kind is CauseKind.STOP_ALL and application.earlier_application:
-            return False
-        # A worker that finishes a long job must not delay the restart of another program.
-        is_separate = application.rule.failover and cause.kind in _PROGRAM_COMMANDS
-        first = highest[cause] if is_separate else stopping[-1].slot.stop_order
-        return outcome.slot.stop_order == first
-
-    return [
-        _request_stop(cluster, outcome, outcome.slot.live_runs, outcome.status.cause)
-        if outcome.status.state is State.STOPPING and is_next(outcome)
-        else outcome
-        for outcome in outcomes
-    ]
-
-
-def _stop_outdated(
-    cluster: Cluster, application: Application, outcomes: list[Outcome]
-) -> list[Outcome]:
-    """Stop the next programs of a rolling restart, drain or move, up to its concurrency limit."""
-    result = list(outcomes)
-    busy = [outcome.slot for outcome in outcomes if outcome.status.state in IN_PROGRESS]
-    outdated = [i for i, outcome in enumerate(outcomes) if outcome.status.state is State.OUTDATED]
-    # A replica that does not work goes first, so that a failure costs no replica that works.
-    outdated.sort(key=lambda each: not is_outdated_and_late(outcomes[each]))
-    for index in sorted(outdated, key=lambda each: outcomes[each].slot.start_order):
-        outcome = outcomes[index]
-        slot = outcome.slot
-        cause = outcome.status.cause
-        is_evacuated = cause.kind in moves.EVACUATIONS
-        if outcome.status.reason or (is_evacuated and application.moving_application):
-            continue
-        has_turn = len(busy) < max(1, cause.at_a_time)
-        if is_evacuated and application.rule.is_spread and not has_turn:
-            unplaced = [each for each in busy if not (each.active_run or each.desired.is_unwanted)]
-            has_turn = not any(_are_related(slot, other) for other in busy)
-            has_turn = has_turn and moves.all_fit(cluster, application, [*unplaced, slot], cause)
-        if has_turn and slot.run is not None:
-            outcome = _request_stop(cluster, outcome, [slot.run], cause)
-            result[index] = replace(outcome, status=Status(State.RELOCATING, cause=cause))
-            busy.append(outcome.slot)
-    return result
-
-
 def _are_related(*slots: Slot) -> bool:
     """Return whether two programs do the same work, or one may wait for the other to start."""
-    first, second = sorted(slots, key=lambda slot: (slot.start_order, slot.requires_depth))
+    first, second = sorted(slots, key=lambda slot: slot.wait_order)
     is_ordered = first.start_order < second.start_order or second.requires_depth > 0
     return first.pool == second.pool or (is_ordered and first.rule.required)
-
-
-# --- steps 6 and 7 -------------------------------------------------------------------------
 
 
 def _placement_order(slot: Slot) -> int:
@@ -432,64 +441,7 @@ def _placement_order(slot: Slot) -> int:
     return len(slot.candidates) if slot.rule.apart else 0
 
 
-def _start(
-    cluster: Cluster, application: Application, outcomes: list[Outcome], occupancy: Occupancy
-) -> tuple[Cluster, list[Outcome]]:
-    """Choose a host and assign a new run to each program or replica that can start now.
-
-    Return the cluster with the loading of these runs, and the outcomes.
-    """
-    startable = [each for each in enumerate(outcomes) if each[1].status.state is State.STARTABLE]
-    if not startable:
-        return cluster, outcomes
-    result = list(outcomes)
-    loaded = dict(cluster.hosts)
-    pending = cluster.pending
-    planned = replace(cluster, hosts=loaded)
-    for index, outcome in sorted(startable, key=lambda each: _placement_order(each[1].slot)):
-        slot = occupancy.apply(outcome.slot)
-        attempt = next_attempt(planned, application, slot)
-        if attempt.host is None or cluster.now_s < slot.changed_s + attempt.pause_s:
-            continue  # another slot has just taken its place, which the next call will show
-        host = planned.host(attempt.host)
-        reserve = pending_reserve(slot, attempt.cause)
-        busy = attempt.host if host.pending >= PENDING_PER_HOST_MAX + reserve else ""
-        if busy or pending >= PENDING_MAX + reserve:
-            status = Status(State.STARTABLE, Reason.THROTTLED, busy, attempt.cause)
-            result[index] = Outcome(outcome.slot, outcome.own_status, status)
-            continue
-        pending += 1
-        occupancy.add(slot, attempt.host)
-        host = host.with_runs(slot.rule, 0 if slot.reserved_on == attempt.host else 1)
-        loaded[attempt.host] = replace(host, pending=host.pending + 1)
-
-        report = slot.reports.get(attempt.host)
-        run = RunRecord(
-            address=attempt.host,
-            incarnation=host.incarnation,
-            run_id=(report.highest_run_id if report is not None else 0) + 1,
-            generation=slot.desired.generation,
-            round=application.record.round,
-            cause=attempt.cause,
-            failures=attempt.failures,
-            is_retry=attempt.is_retry,
-        )
-        previous = slot.assignment
-        earlier = (previous.run, *previous.others) if previous is not None else ()
-        assignment = Assignment(
-            slot.namespec,
-            slot.replica,
-            with_self_fence(slot, run, slot.rule.self_fence),
-            others=tuple(as_replaced(cluster, each) for each in earlier if each.is_presumed),
-            failed_hosts=attempt.failed_hosts,
-            restart_attempts=attempt.restart_attempts,
-            halted_at=previous.halted_at if previous is not None else 0,
-            unhealthy_hosts=attempt.unhealthy_hosts,
-        )
-        slot = replace(slot, assignment=assignment, changed_s=cluster.now_s, reserved_on="")
-        status = own_status(cluster, application, slot)
-        result[index] = Outcome(slot, status, status)
-    return planned, result
+# --- step 7 --------------------------------------------------------------------------------
 
 
 def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:
@@ -513,12 +465,12 @@ def _stops_of_excluded_copies(cluster: Cluster, slot: Slot) -> Iterator[Command]
     """
     strategy = cluster.conciliation_strategy
     cause = slot.desired.move
-    if not slot.excluded_runs or not any(run.is_active for run in slot.live_runs):
+    if not slot.excluded_runs or not slot.active_runs:
         return
     if strategy is not None and strategy is not ConciliationStrategy.USER:
         cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
     for run in slot.excluded_runs:
-        if cause.kind and cluster.host(run.address).state is HostState.REPORTING:
+        if cause.kind and cluster.is_reporting(run.address):
             yield Command("stop", replace(run, stop_requested=cause))
 
 
@@ -526,8 +478,8 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
     slot = outcome.slot
     runs = slot.live_runs
     for run in runs:
-        host = cluster.host(run.address)
-        if host.state is not HostState.REPORTING:
+        drain = cluster.host(run.address).drain
+        if not cluster.is_reporting(run.address):
             continue
         if run.phase not in ACTIVE_PHASES:
             # A supervisord that adopts a process cannot know that the agent was stopping it.
@@ -545,6 +497,6 @@ def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
                 and not slot.desired.is_disabled
                 and not slot.unmet
                 and (not partner or run.cause.kind is CauseKind.MANUAL_START)
-                and (host.drain is None or bool(slot.replica) or run.cause == host.drain)
+                and (drain is None or bool(slot.replica) or run.cause == drain)
             )
             yield Command("start" if should_start else "cancel", run)

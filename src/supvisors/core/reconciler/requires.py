@@ -88,7 +88,7 @@ def slot_standing(
         return Standing.DOWN if is_final else Standing.QUEUED
     if status.state is State.WAITING:
         return Standing.QUEUED
-    is_done = slot.rule.completes_once and slot.run and slot.run.phase is Phase.COMPLETED
+    is_done = slot.rule.completes_once and slot.completed_run
     # A later stop or `disable` does not undo what the job has done.
     if is_done and status.state in (State.READY, State.STOPPED, State.DISABLED):
         return Standing.MET

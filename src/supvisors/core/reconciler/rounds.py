@@ -1,4 +1,4 @@
-"""Step 3 of `reconcile()`: decides when the master stops or restarts a whole application.
+"""Step 3 of `reconcile()`: decides when to stop or restart an application or the cluster.
 
 A round is a restart of the whole application that the master begins by itself. A slot is a
 single-instance program, or one replica of a program.
@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, RunRecord
-from supvisors.core.reconciler import homes, moves
 from supvisors.core.reconciler.model import (
+    AWAITS_HOST,
     OWN_FAILURES,
     Application,
     Cluster,
@@ -21,28 +21,61 @@ from supvisors.core.reconciler.model import (
     Slot,
     State,
 )
-from supvisors.core.reconciler.observe import is_superseded
-from supvisors.core.reconciler.status import (
-    failure,
-    is_stopped_by_failed_start,
-)
+from supvisors.core.reconciler.moves import Moves
+from supvisors.core.reconciler.observe import is_same_run, is_superseded
+from supvisors.core.reconciler.status import failure, is_stopped_by_failed_start
 from supvisors.domain.model import RunningFailureStrategy
 from supvisors.domain.runs import Phase
+
+#: The failure strategies by which one crash ends the whole cluster.
+CLUSTER_STRATEGIES: Final = (RunningFailureStrategy.SHUTDOWN, RunningFailureStrategy.RESTART)
+#: The minimum time between two restarts of the cluster by the strategy RESTART.
+RESTART_INTERVAL_S: Final = 600
 
 _MEANT_TO_BE_DOWN: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
 )
 
 
-def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
-    """Record whether a program's failure keeps its whole application stopped.
+def endings(cluster: Cluster, application: Application, outcomes: list[Outcome]) -> Iterator[Cause]:
+    """Yield a cause for each crash that calls for a shutdown or a restart of the cluster.
 
-    Return the program's slot with `halted_at` set or cleared.
+    Only the call that records a crash yields it, so a crash never ends the cluster twice. The
+    arguments are those of `next_record`.
     """
+    for before, outcome in zip(application.slots, outcomes, strict=True):
+        slot = outcome.slot
+        run = slot.run
+        strategy = slot.rule.running_failure_strategy
+        if (
+            strategy in CLUSTER_STRATEGIES
+            and outcome.own_status.reason is Reason.CRASHED
+            and run is not None
+            and run.has_started
+            and not slot.rule.wait_exit
+            and run.address in slot.candidates
+            and _is_new(cluster, application, before, run)
+        ):
+            ending = Cause(cluster.timestamp, CauseKind.CLUSTER_END, strategy=strategy.value)
+            yield replace(ending, subject=slot.namespec, address=run.address)
+
+
+def _is_new(cluster: Cluster, application: Application, before: Slot, run: RunRecord) -> bool:
+    """Return whether a crash is not in the table yet, and is not from before a restart."""
+    if run.incarnation != cluster.host(run.address).incarnation:
+        # Either this supervisord has adopted the run, or it reports a crash that it has saved.
+        return bool(before.live_runs) and application.record.cold_starts == cluster.cold_starts
+    known = before.run
+    is_recorded = known is not None and is_same_run(known, run) and known.phase is run.phase
+    return bool(before.live_runs) or not is_recorded
+
+
+def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Outcome:
+    """Record in `halted_at` whether a program's failure keeps its whole application stopped."""
     slot = outcome.slot
     assignment = slot.assignment
     if assignment is None:
-        return slot
+        return outcome
     run = assignment.run
     stops = _stops_application(application, outcome, run)
     if assignment.halted_at:
@@ -58,8 +91,8 @@ def update_halt(cluster: Cluster, application: Application, outcome: Outcome) ->
     else:
         halted_at = cluster.timestamp if stops and not cluster.predates_rules(run) else 0
     if halted_at == assignment.halted_at:
-        return slot
-    return replace(slot, assignment=replace(assignment, halted_at=halted_at))
+        return outcome
+    return replace(outcome, slot=replace(slot, assignment=replace(assignment, halted_at=halted_at)))
 
 
 def _stops_application(application: Application, outcome: Outcome, run: RunRecord) -> bool:
@@ -106,7 +139,7 @@ def latest_halt(outcomes: Sequence[Outcome]) -> Cause | None:
 
 
 def next_record(
-    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> ApplicationRecord:
     """Return an application's record, with its restart counter raised if it must restart.
 
@@ -115,26 +148,34 @@ def next_record(
         outcomes: the observed slots with their own statuses.
     """
     record = application.record
-    if record.cold_starts != cluster.cold_starts:
-        if {each.own_status.state for each in outcomes if each.slot.live_runs} == {State.WAITING}:
-            return record  # it is not known yet whether any run has survived the cold start
-        record = replace(record, cold_starts=cluster.cold_starts)
+    is_cold_start = record.cold_starts != cluster.cold_starts
+    live = {each.own_status.state for each in outcomes if each.slot.live_runs}
+    if is_cold_start and live == {State.WAITING}:
+        return record  # it is not known yet whether any run has survived the cold start
     is_down = not any(
         outcome.slot.live_runs and not is_autostarted(before, outcome.slot)
         for before, outcome in zip(application.slots, outcomes, strict=True)
     )
-    is_halted = latest_halt(outcomes) is not None
+    halt = latest_halt(outcomes)
     has_completed = any(map(_has_just_completed, application.slots, outcomes))
-    is_interrupted = is_down and not is_halted and not has_completed
-    restarts = _restarts(cluster, application, outcomes, is_down, is_interrupted)
-    cause = next(restarts, None)
+    is_interrupted = is_down and halt is None and not has_completed
+    has_run = any(slot.assignment is not None for slot in application.slots)
+    moves = Moves(cluster, application, outcomes)
+    if cluster.ending is not None:
+        is_due = record.cause != cluster.ending and _may_repeat(application, outcomes)
+        cause = cluster.ending if is_due else None
+    elif is_cold_start and is_down and has_run and _may_repeat(application, outcomes):
+        cause = Cause(kind=CauseKind.COLD_START)
+    else:
+        cause = next(_restarts(moves.current, halt, is_down=is_interrupted), None)
     is_retry = cause is not None and cause.kind is not CauseKind.FAILURE_STOPS_APPLICATION
-    if cluster.ending is None:
-        moved = moves.next_move(cluster, application, outcomes, is_down=is_interrupted)
-        # A restart chooses the hosts again by itself, but would not avoid a failed home.
-        if moved and (cause is None or moved.cause.kind is CauseKind.HOME_FAILED):
-            record = replace(moved, cold_starts=record.cold_starts)
-            cause = moved.cause
+    moved = moves.next_move(is_down=is_interrupted) if cluster.ending is None else None
+    # A restart chooses the hosts again by itself, but would not avoid a failed home.
+    if moved and (cause is None or moved.cause.kind is CauseKind.HOME_FAILED):
+        record = moved
+        cause = moved.cause
+    if is_cold_start:
+        record = replace(record, cold_starts=cluster.cold_starts)
     if cause is None:
         return record
     record = replace(record, round=record.round + 1, cause=cause)
@@ -142,35 +183,18 @@ def next_record(
 
 
 def _restarts(
-    cluster: Cluster,
-    application: Application,
-    outcomes: Sequence[Outcome],
-    is_down: bool,
-    is_interrupted: bool,
+    current: Sequence[tuple[Outcome, RunRecord]], halt: Cause | None, *, is_down: bool
 ) -> Iterator[Cause]:
-    """Yield the reasons to restart a whole application, the most important first."""
-    record = application.record
-    runs = [(outcome, run) for outcome in outcomes if (run := outcome.slot.run) is not None]
-    if cluster.ending is not None:
-        if record.cause != cluster.ending and _may_repeat(application, runs):
-            yield cluster.ending
-        return
-    has_run = any(slot.assignment is not None for slot in application.slots)
-    is_cold_start = record.cold_starts != cluster.cold_starts
-    if is_cold_start and is_down and has_run and _may_repeat(application, runs):
-        yield Cause(kind=CauseKind.COLD_START)
-
-    current = moves.current_runs(application, outcomes)
+    """Yield the failures and updates that restart a whole application, the most important first."""
     halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
     yield from (cause for cause in halts if cause.kind is CauseKind.FAILURE_STOPS_APPLICATION)
-    halt = latest_halt(outcomes)
     for outcome, _ in current:
         is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
         if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
             yield replace(outcome.own_status.cause, kind=CauseKind.FAILURE_RESTARTS_APPLICATION)
-    for outcome, run in current if is_interrupted else ():
+    for outcome, run in current if is_down else ():
         # Until the update is over, the init jobs would start on other hosts, or for nothing.
-        is_over = outcome.own_status.reason not in homes.AWAITS_HOST
+        is_over = outcome.own_status.reason not in AWAITS_HOST
         should_run = outcome.own_status.state not in _MEANT_TO_BE_DOWN
         if run.phase is Phase.STOPPED_BY_UPDATE and is_over and should_run:
             yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address)
@@ -194,13 +218,14 @@ def is_autostarted(before: Slot, observed: Slot) -> bool:
     return before.run is None or before.run.incarnation != run.incarnation
 
 
-def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecord]]) -> bool:
+def _may_repeat(application: Application, outcomes: Sequence[Outcome]) -> bool:
     """Return whether an application may be restarted automatically.
 
     It may not if the restart would only repeat jobs that were started on request. For such an
     application a run counts only once it has ended, because a job may still complete before it is
     stopped.
     """
+    runs = [(outcome, run) for outcome in outcomes if (run := outcome.slot.run) is not None]
     if application.rule.start_sequence > 0:
         return bool(runs)
     return any(

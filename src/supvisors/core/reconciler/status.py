@@ -30,6 +30,7 @@ from supvisors.core.reconciler.observe import (
     is_moved_away,
     is_stopped_by_operator,
     is_superseded,
+    restart_cause,
 )
 from supvisors.core.reconciler.placement import (
     Obstacle,
@@ -166,12 +167,11 @@ def _stopped_status(cluster: Cluster, slot: Slot) -> Status | None:
 
 
 def _until_overdue(cluster: Cluster, slot: Slot, state: State, cause: Cause) -> Status:
-    runs = slot.live_runs
-    if any(run.is_active for run in runs):
+    if slot.active_runs:
         return Status(state, cause=cause)
     deadline_s = slot.changed_s + slot.stop_wait_s + STOP_MARGIN_S
     if cluster.now_s >= deadline_s:
-        return Status(State.FAILED, Reason.STOP_OVERDUE, runs[0].address, cause)
+        return Status(State.FAILED, Reason.STOP_OVERDUE, slot.live_runs[0].address, cause)
     return Status(state, cause=cause, deadline_s=deadline_s)
 
 
@@ -221,7 +221,7 @@ def delayed_replacement(
     if (unmet := slot.first_unmet) is not None:  # it could not start again, so it keeps running
         state = State.OUTDATED if unmet.is_expected else State.READY
         return Status(state, Reason.REQUIREMENT, unmet.entry, cause)
-    if cluster.host(run.address).state is not HostState.REPORTING:
+    if not cluster.is_reporting(run.address):
         return Status(State.OUTDATED, Reason.HOST_UNREACHABLE, run.address, cause)
     return None
 
@@ -229,7 +229,7 @@ def delayed_replacement(
 def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
     # Supervisor concludes every start by itself, so only a host that is silent needs a timeout.
     # An init job has none, because later programs must not overtake it.
-    is_reported = cluster.host(run.address).state is HostState.REPORTING
+    is_reported = cluster.is_reporting(run.address)
     is_concluded = is_reported and run.phase is not Phase.PENDING and not run.awaits_readiness
     if run.was_late:
         return Status(State.FAILED, Reason.NOT_READY, run.address, run.cause)
@@ -241,19 +241,11 @@ def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
     deadline_s = slot.changed_s + START_TIMEOUT_S
     if run.awaits_readiness and slot.rule.readiness is not None:
         deadline_s += slot.rule.readiness.within_s
-    if run.awaits_readiness and is_reported and cluster.now_s >= deadline_s:
-        # `within` counts from each spawn, so a process in a crash loop never becomes LATE.
-        return Status(State.FAILED, Reason.NOT_READY, run.address, run.cause)
-    if cluster.now_s >= deadline_s:
-        return Status(State.FAILED, Reason.START_OVERDUE, run.address, run.cause)
-    return Status(State.STARTING, cause=run.cause, deadline_s=deadline_s)
-
-
-def restart_cause(application: Application, slot: Slot, run: RunRecord) -> Cause | None:
-    """Return the round or the restart command that replaces a run, or None."""
-    if run.round < application.record.round:
-        return application.record.cause
-    return slot.desired.restart if is_superseded(application, slot, run) else None
+    if cluster.now_s < deadline_s:
+        return Status(State.STARTING, cause=run.cause, deadline_s=deadline_s)
+    # `within` counts from each spawn, so a process in a crash loop never becomes LATE.
+    reason = Reason.NOT_READY if run.awaits_readiness and is_reported else Reason.START_OVERDUE
+    return Status(State.FAILED, reason, run.address, run.cause)
 
 
 def relocation_cause(
@@ -373,7 +365,7 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
 
 def _due_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
     """Return the status of a program that needs a new run, which depends on the hosts that fit."""
-    if slot.is_omitted and slot.home and cluster.host(slot.home[0]).state is HostState.REPORTING:
+    if slot.is_omitted and slot.home and cluster.is_reporting(slot.home[0]):
         return Status(State.ABSENT, Reason.PROGRAM_REMOVED, slot.home[0])
     attempt = next_attempt(cluster, application, slot)
     if _restarts_application(cluster, application, slot, attempt):
@@ -488,7 +480,7 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str)
     if Obstacle.LATE in obstacles and not attempt.is_given_up:
         return Status(State.WAITING, Reason.HOST_UNREACHABLE, obstacles[Obstacle.LATE])
     host = slot.replica or (slot.run.address if slot.run is not None else "")
-    if is_removed(cluster, slot) and cluster.host(host).state is HostState.REPORTING:
+    if is_removed(cluster, slot) and cluster.is_reporting(host):
         return Status(State.ABSENT, Reason.PROGRAM_REMOVED, host)
     if slot.replica and (not obstacles or Obstacle.UNAVAILABLE in obstacles):
         return Status(State.ABSENT, Reason.HOST_UNREACHABLE, host)
@@ -599,10 +591,8 @@ def _back_off_s(slot: Slot, attempts: int) -> float:
 
 
 def has_failed_on_host(slot: Slot, run: RunRecord) -> bool:
-    """Return whether a start or a job has failed, or a service has crashed three times in a row."""
-    keeps_crashing = _has_crashed(run) and (
-        slot.rule.wait_exit or run.failures >= HOST_FAILURES_MAX
-    )
+    """Return whether a start has failed, or a service or job has failed three times in a row."""
+    keeps_crashing = _has_crashed(run) and run.failures >= HOST_FAILURES_MAX
     return run.phase is Phase.START_FAILED or (keeps_crashing and slot.rule.is_restarted)
 
 
