@@ -192,7 +192,8 @@ def test_process_snapshot_includes_cause_restart_count_and_timing(
     os.kill(host.agent_pid(), signal.SIGKILL)
     host.wait_ready()
     again = probe.inputs.wait("ProcessListLoaded", 2)
-    assert _process(again)["timing"] == {"startsecs": 0, "startretries": 7, "stopwaitsecs": 11}
+    timing = {"startsecs": 0, "startretries": 7, "stopwaitsecs": 11, "priority": 999}
+    assert _process(again)["timing"] == timing
     assert (_process(again)["cause"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
 
 

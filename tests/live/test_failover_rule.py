@@ -99,7 +99,7 @@ def test_running_group_comes_under_failover_with_two_commands(hosts: list[LiveHo
     assert list(map(pids, hosts)) == [before[0], [], []]
     assert "autostart" not in cli(first, "check")
     shown = cli(first, "rules", "show", "shop")
-    assert all(word in shown for word in ("together", "SINGLE_INSTANCE", "required"))
+    assert all(word in shown for word in ("together", "SINGLE_INSTANCE", "RESTART_PROCESS"))
     assert pids(first) == before[0]
 
     first.wait_executed()
