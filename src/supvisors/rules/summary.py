@@ -49,8 +49,8 @@ def _describe(name: str, rule: ApplicationRule, programs: Mapping[str, ProcessRu
         text = f"{name} moves {_listed(faults, 'or')}."
         others = [key for key in restarted if key not in required]
         if others and len(programs) > 1:
-            verb = "is" if len(others) == 1 else "are"
-            text += f" {_listed(others, 'and')} {verb} restarted in place."
+            is_or_are = "is" if len(others) == 1 else "are"
+            text += f" {_listed(others, 'and')} {is_or_are} restarted in place."
     else:
         text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
     if not checked:

@@ -75,7 +75,7 @@ class ConfFindings:
         interpreter: whether supervisord's Python can run Supvisors.
         failover_gaps: the programs that would not fail over. Their notes are among the findings.
         managed: this host's groups that the rules manage, sorted.
-        moves: what moves each of those that has `failover`, in words.
+        moves: for each of those that has `failover`, a description of the faults that move it.
     """
 
     findings: tuple[Finding, ...]
