@@ -326,7 +326,7 @@ def test_failed_init_job_blocks_the_later_programs_after_an_operators_move() -> 
     shop = Shop("load web", job + sequenced(web=2))
     shop.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
     shop.started().breaks("load")
-    shop.ask_master("move", "shop", address="gamma")
+    shop.ask_master("move", "shop:web", address="gamma")
     shop.run_for(10)
     assert shop.path("load")[:2] == ["beta", "gamma"]
     assert shop.path("web") == ["beta"]

@@ -13,6 +13,7 @@ from supvisors.core.reconciler.model import (
     Cluster,
     Outcome,
     Reason,
+    Slot,
     State,
     Status,
 )
@@ -96,7 +97,7 @@ class _Gate:
             return None
         if _is_late_replica(outcome) and slot.start_order < self._last_in_service:
             return Status(State.ABSENT, Reason.HOST_JOINED_LATE, slot.replica)
-        is_failover = _is_due_to_round(self._application, outcome)
+        is_failover = _is_due_to_round(self._application, slot)
         blocker = self._failed if is_first else self._failed_job if is_failover else None
         if blocker and blocker.slot.start_order < slot.start_order < math.inf:
             return Status(State.BLOCKED, Reason.EARLIER_PROGRAM, blocker.slot.namespec, cause)
@@ -162,14 +163,11 @@ def _awaiting_retry(cluster: Cluster, application: Application, outcome: Outcome
     return Status(State.FAILED, Reason.BACK_OFF, run.address, status.cause) if is_retry else None
 
 
-def _is_due_to_round(application: Application, outcome: Outcome) -> bool:
+def _is_due_to_round(application: Application, slot: Slot) -> bool:
     """Return whether a program starts because its whole application restarts or moves."""
-    run = outcome.slot.run
-    if outcome.status.cause == application.record.cause:
-        return True
-    if run is None or run.generation < outcome.slot.desired.generation:
+    if slot.run is None or slot.run.round >= application.record.round:
         return False
-    return run.round < application.record.round  # an interrupted start keeps its own cause
+    return slot.desired.start.timestamp <= max(slot.run.generation, slot.desired.move.timestamp)
 
 
 def _is_in_service(outcome: Outcome) -> bool:
