@@ -78,6 +78,15 @@ def test_ten_minutes_of_uptime_reset_the_count() -> None:
     assert [crash(host) for _ in range(3)] == [True, True, False]
 
 
+def test_crashes_are_not_in_a_row_if_a_worker_has_exited_normally_between_them() -> None:
+    host = Host(SERVICE)
+    for _ in range(2 * HOST_FAILURES_MAX):
+        assert crash(host)
+        assert host.runs.exited(DB, is_expected=True, autorestarts=True)
+        assert host.runs.respawn(DB)
+        host.runs.spawned(DB)
+
+
 def test_health_restarts_and_crashes_share_the_count() -> None:
     host = Host(SERVICE)
     assert restart_when_due(host) == 0

@@ -577,7 +577,10 @@ class RunTracker:
         elif self.is_active(namespec):
             phase = Phase.COMPLETED if is_done else Phase.CRASHED
             restarts = autorestarts and not instruction.is_disabled
-            if not is_done and not (is_expected and restarts):
+            if is_expected and restarts:
+                # A worker that exits after a number of jobs may never reach ten minutes of uptime.
+                self._update(namespec, failures=0)
+            elif not is_done:
                 restarts &= self._count_failure(namespec, self._monotonic_s(), error)
             if restarts and self._defers_autorestart(namespec):
                 self._end(namespec, Phase.RESTART_DUE)
