@@ -84,7 +84,10 @@ def apply(host: LiveHost, rules: str) -> str:
 
 def adopt(host: LiveHost, rules: str = RULES) -> None:
     """Apply the rule, and run the command that the preview names."""
-    (command,) = re.findall(r"several hosts.* run: supvisors (.*)", apply(host, rules))
+    preview = apply(host, rules)
+    (moves,) = re.findall(r"^.*shop moves.*$", preview, re.M)
+    assert moves in cli(host, "check")
+    (command,) = re.findall(r"several hosts.* run: supvisors (.*)", preview)
     cli(host, *shlex.split(command))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
@@ -25,14 +26,20 @@ def describe_moves(rules: _Rules, kinds: Mapping[str, ProgramKind]) -> list[str]
         kinds: the kind of each process, by namespec.
     """
     groups: dict[str, dict[str, ProcessRule]] = {}
+    one_shots: dict[str, list[str]] = defaultdict(list)
     for namespec, kind in sorted(kinds.items()):
         group, _, name = namespec.partition(":")
         if rules.application(group).failover:
-            groups.setdefault(group, {})[name] = rules.process(group, name).for_kind(kind)
-    return [_describe(name, rules.application(name), each) for name, each in groups.items()]
+            rule = rules.process(group, name).for_kind(kind)
+            groups.setdefault(group, {})[name] = rule
+            if rule.keeps_running and rule.is_one_shot(kind):
+                one_shots[group].append(name)
+    return [_describe(n, rules.application(n), each, one_shots[n]) for n, each in groups.items()]
 
 
-def _describe(name: str, rule: ApplicationRule, programs: Mapping[str, ProcessRule]) -> str:
+def _describe(
+    name: str, rule: ApplicationRule, programs: Mapping[str, ProcessRule], one_shots: list[str]
+) -> str:
     restarted = {key: each for key, each in programs.items() if each.is_restarted}
     checked = {key for key, each in programs.items() if each.readiness or each.liveness}
     required = [key for key, each in restarted.items() if each.required]
@@ -53,6 +60,8 @@ def _describe(name: str, rule: ApplicationRule, programs: Mapping[str, ProcessRu
             text += f" {_listed(others, 'and')} {is_or_are} restarted in place."
     else:
         text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
+    if one_shots:  # a server with `autorestart = false` is one too, which may be a surprise
+        text += f" An expected exit of {_listed(one_shots, 'or')} counts as a completion."
     if not checked:
         text += " Hint: give its main program a <liveness> check, so that a fault or hang moves it."
     return text
