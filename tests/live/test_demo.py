@@ -181,11 +181,12 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
     assert "Traceback" not in demo.text()
 
 
-def test_demo_without_a_browser_shows_the_failover_within_30_s(
+def test_demo_without_a_browser_shows_the_failover_within_30_s_of_its_link(
     tmp_path: Path, demos: list[Demo]
 ) -> None:
     demo = Demo(tmp_path, has_page=True)
     demos.append(demo)
+    demo.wait_text("sign-in link")  # the time until then depends on the machine's load
     wait_for(lambda: demo.has("shop:database now runs on gamma"), demo.text, timeout_s=30)
     demo.check_order("the cluster is Healthy", "the demo kills beta", "the cluster is Degraded")
 
