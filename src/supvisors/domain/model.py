@@ -528,6 +528,7 @@ class ProcessRule:
         apart: it never starts on a node with a process of its application that has the same value.
         has_failover: its application has `failover`.
         infers_required: it has `failover` and a start sequence, and no explicit `required`.
+        has_no_dependents: under `failover`, its application uses `requires`, but not for it.
     """
 
     required: bool = False
@@ -550,6 +551,7 @@ class ProcessRule:
     has_failover: bool = False
     apart: str = ""
     infers_required: bool = False
+    has_no_dependents: bool = False
 
     def for_kind(self, kind: ProgramKind) -> ProcessRule:
         """Return the rule with the default that depends on the program's Supervisor section."""

@@ -66,7 +66,8 @@ def _elements(rule: _Rule) -> dict[str, str]:
     if rule.restart_limit is None:
         elements["restart_limit"] = "none"
     if isinstance(rule, ProcessRule):
-        del elements["single"], elements["has_failover"], elements["infers_required"]
+        for derived in ("single", "has_failover", "infers_required", "has_no_dependents"):
+            del elements[derived]
         elements["instances"] = "one" if rule.single else "each"
         del elements["memory_limit_bytes"]
         limit_bytes = rule.memory_limit_bytes

@@ -135,10 +135,13 @@ class ClusterRules:
             return _NO_PROCESS_RULE
         program = managed.program_of(name)
         rule = managed.default_process_rule if program is None else program.rule
-        if rule.infers_required and (
-            f":{name}" in managed.entries or f"{application}:{name}" in self._entries
-        ):
-            rule = dataclasses.replace(rule, required=True)
+        if rule.has_failover and self._entries:
+            namespec = f"{application}:{name}"
+            has_dependents = f":{name}" in managed.entries or namespec in managed.entries
+            if rule.infers_required and (has_dependents or namespec in self._entries):
+                rule = dataclasses.replace(rule, required=True)
+            if managed.entries and not has_dependents:
+                rule = dataclasses.replace(rule, has_no_dependents=True)
         if managed.rule.distribution is not Distribution.ALL_INSTANCES and rule.is_by_index:
             return dataclasses.replace(rule, address_index=application_index(application))
         return rule

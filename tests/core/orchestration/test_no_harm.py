@@ -131,13 +131,16 @@ def test_failing_address_moves_its_application() -> None:
     assert shop.why("shop:ip").rule.required
 
 
-def test_required_program_tries_each_host_once_with_doubling_pauses_between_passes() -> None:
-    shop = Shop("web redis", REQUIRED_WEB).started()
+@pytest.mark.parametrize("other", ["redis", "worker"])
+def test_required_program_tries_each_host_once_with_doubling_pauses_between_passes(
+    other: str,
+) -> None:
+    shop = Shop(f"web {other}", REQUIRED_WEB).started()
     shop.breaks("web")
     one_pass = ["gamma", "delta", "beta"]
     for seconds, passes in ((590, 1), (50, 2), (1150, 2), (90, 3)):
         shop.run_for(seconds)
-        assert shop.path("redis") == ["beta", *one_pass * passes]
+        assert shop.path(other) == ["beta", *one_pass * passes]
     assert shop.health is HealthLevel.DOWN
 
 
@@ -338,6 +341,40 @@ def test_worker_stops_first_and_the_address_last() -> None:
     for name in ("worker", "web", "redis", "ip"):
         assert shop.pending() == [f"stop shop:{name} at beta"]
         shop.execute_first()
+
+
+def test_worker_stops_before_a_web_server_that_requires_the_store() -> None:
+    requires = '<program name="web"><requires>:store</requires></program>'
+    shop = Shop("store web worker", requires).started()
+    shop.ask_master("drain", "beta")
+    for name in ("worker", "web", "store"):
+        assert shop.pending() == [f"stop shop:{name} at beta"]
+        shop.execute_first()
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "home"),
+    [("nothing", "gamma"), ("loss", "gamma"), ("health", "beta"), ("stop", "beta")],
+)
+def test_failed_program_is_retried_in_place_while_its_move_awaits_a_busy_worker(
+    meanwhile: str, home: str
+) -> None:
+    shop = Shop("redis web worker_0 worker_1", REQUIRED_WEB).started()
+    shop.busy = {"shop:worker_0"}
+    shop.breaks("web", "beta")
+    shop.run_for(2)
+    shop.answers.clear()
+    shop.run_for(620 if meanwhile == "health" else 10)
+    assert shop.where("shop:web") == shop.where("shop:redis") == ("beta",)
+    if meanwhile == "stop":
+        shop.ask_master("stop_process", "shop:web")
+    if meanwhile == "loss":
+        shop.lose("beta")
+    else:
+        shop.report_states("shop:worker_0", "beta", S.STOPPED)
+    shop.run_for(5)
+    assert shop.path("worker_0") == shop.path("worker_1") == ["beta", home]
+    assert shop.path("redis") == list(dict.fromkeys(("beta", home)))
 
 
 def test_one_ready_process_satisfies_a_spread_program() -> None:

@@ -283,7 +283,8 @@ class Slot:
             return self.rule.stop_rank, self.requires_depth
         if self.kind is ProgramKind.FLOATING_ADDRESS and self.rule.stop_sequence is None:
             return (-math.inf,)
-        return self.rule.stop_rank, self.requires_depth, self.priority, self.stop_wait_s
+        depth = math.inf if self.rule.has_no_dependents else self.requires_depth
+        return self.rule.stop_rank, depth, self.priority, self.stop_wait_s
 
     def with_run(self, run: RunRecord) -> Slot:
         """Return the slot with a changed record of its assigned run; its timeouts continue."""

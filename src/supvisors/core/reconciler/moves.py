@@ -35,6 +35,7 @@ from supvisors.core.reconciler.status import (
     is_retried,
     next_attempt,
     relocation_cause,
+    while_stopping,
 )
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH, START_ALLOWANCE_S
@@ -47,6 +48,8 @@ TRIAL_S: Final = 30
 #: The first and the longest pause between two passes that interrupt healthy programs.
 PASS_PAUSE_S: Final = 600
 PASS_PAUSE_MAX_S: Final = 86_400
+#: A program is slow to stop if its `stopwaitsecs` exceeds this, which is Supervisor's default.
+SLOW_STOP_S: Final = 10
 
 
 class Moves:
@@ -77,7 +80,9 @@ class Moves:
         if is_halted and not (is_colocated and self._unit.occupied()):
             return None
         if is_colocated and not is_halted and not any(map(_ties_to_home, self._slots)):
-            for failed, run in self._failures():
+            if (leaving := self._record.leaving) and not self._stops_slowly(leaving):
+                return replace(self._record, cause=leaving, leaving=None)
+            for failed, run in () if leaving else self._failures():
                 is_vital = failed.slot.rule.required or not any(map(_may_work, self._outcomes))
                 is_on_trial = failed.slot.namespec in self._record.unproven
                 if not is_vital and not is_on_trial:
@@ -85,7 +90,7 @@ class Moves:
                 if moved := self._leave_home(failed, run, is_vital=is_vital):
                     return moved
         cause = (is_down and self._lost_host()) or self._evacuation() or self._job_left_behind()
-        return replace(self._record, cause=cause) if cause else None
+        return replace(self._record, cause=cause, leaving=None) if cause else None
 
     # --- failures of programs --------------------------------------------------------------
 
@@ -123,6 +128,7 @@ class Moves:
         record = replace(
             self._record,
             cause=cause,
+            leaving=cause if self._stops_slowly(cause) else None,
             failed_homes=tuple(dict.fromkeys((*self._unit.failed_homes(), home))),
             failed_at=self._cluster.timestamp,
             fallback=home if has_worked else self._record.fallback,
@@ -137,6 +143,17 @@ class Moves:
             if target not in each.failed_homes or (is_vital and home != target == each.fallback):
                 return each
         return None
+
+    def _stops_slowly(self, failure: Cause) -> list[Slot]:
+        """Return the slow programs that come first in the stop order, while any of them is alive.
+
+        They stop before the move begins, so that the failed program is retried in the meantime.
+        """
+        quick = [s for s in self._slots if s.live_runs and s.stop_wait_s <= SLOW_STOP_S]
+        quick += (slot for slot in self._slots if slot.namespec == failure.subject)
+        limit = max((slot.stop_order for slot in quick), default=())
+        slow = [slot for slot in self._slots if slot.stop_order > limit and slot.rule.has_failover]
+        return slow if any(slot.live_runs for slot in slow) else []
 
     def _works(self) -> bool:
         return all(_is_healthy(each) for each in self._outcomes if each.slot.rule.required)
@@ -170,6 +187,8 @@ class Moves:
         record = replace(record, unproven=tuple(n for n, s in proven_s.items() if now_s < s))
         if now_s >= stable_s or not self._unit.failed_homes():
             record = replace(record, failed_homes=(), failed_at=0, pause_s=0)
+        if not record.failed_homes or any(map(_ties_to_home, self._slots)):
+            record = replace(record, leaving=None)
         if not record.failed_homes and not record.unproven:
             return replace(record, fallback=""), None
         times_s = (stable_s, *proven_s.values())
@@ -237,18 +256,24 @@ class Moves:
         ]
         return live[0].cause if all_fit(self._cluster, application, moved, live[0].cause) else None
 
-    def with_departure(self) -> list[Outcome]:
-        """Give the running programs one status if their colocated application must leave."""
-        status = self._departure()
-        if status is None:
-            return self._outcomes
-        slots = self._unit.in_layout({}) if status.reason is Reason.NO_HOST_FITS else self._slots
-        result = []
-        for slot, outcome in zip(slots, self._outcomes, strict=True):
-            is_late = outcome.status.reason is Reason.NOT_READY and status.state is State.OUTDATED
-            is_running = slot.live_runs and outcome.status.state in (State.READY, State.OUTDATED)
-            result.append(Outcome(slot, status, status) if is_running or is_late else outcome)
-        return result
+    def departing(self) -> Iterator[Outcome]:
+        """Yield new outcomes for the programs of a colocated application that must leave."""
+        if status := self._departure():
+            fits = status.reason is not Reason.NO_HOST_FITS
+            slots = self._slots if fits else self._unit.in_layout({})
+            for slot, each in zip(slots, self._outcomes, strict=True):
+                is_late = each.status.reason is Reason.NOT_READY and status.state is State.OUTDATED
+                is_running = slot.live_runs and each.status.state in (State.READY, State.OUTDATED)
+                yield Outcome(slot, status, status) if is_running or is_late else each
+        if (cause := self._record.leaving) and (slow := self._stops_slowly(cause)):
+            awaited = next(slot.namespec for slot in slow if slot.live_runs)
+            waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, awaited, cause)
+            for each in self._outcomes:
+                state = each.status.state
+                is_up = each.slot.live_runs and state not in (State.STOPPING, State.WAITING)
+                if (is_up or state is State.STARTABLE) and each.slot in slow:
+                    status = while_stopping(self._cluster, each.slot, waiting)
+                    yield Outcome(each.slot, status, status)
 
     def _departure(self) -> Status | None:
         """Return OUTDATED if an application must leave its home and can, or READY if it cannot."""

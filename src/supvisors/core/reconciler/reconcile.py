@@ -112,7 +112,7 @@ class _Plan:
         slots = [observe(cluster, application, slot) for slot in slots]
         if application.rule.is_colocated:
             self._assess(Unit(cluster, application, slots).confine())
-            self.put(*Moves(cluster, application, self.outcomes).with_departure())
+            self.put(*Moves(cluster, application, self.outcomes).departing())
         else:
             self._assess(map(Occupancy(cluster, slots).apply, slots))
 

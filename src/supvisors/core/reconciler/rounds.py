@@ -170,6 +170,8 @@ def next_record(
         cause = next(_restarts(moves.current, halt, is_down=is_interrupted), None)
     is_retry = cause is not None and cause.kind is not CauseKind.FAILURE_STOPS_APPLICATION
     moved = moves.next_move(is_down=is_interrupted) if cluster.ending is None else None
+    if moved and moved.leaving and cause is None:
+        return replace(moved, cause=record.cause)
     # A restart chooses the hosts again by itself, but would not avoid a failed home.
     if moved and (cause is None or moved.cause.kind is CauseKind.HOME_FAILED):
         record = moved
@@ -178,7 +180,7 @@ def next_record(
         record = replace(record, cold_starts=cluster.cold_starts)
     if cause is None:
         return record
-    record = replace(record, round=record.round + 1, cause=cause)
+    record = replace(record, round=record.round + 1, cause=cause, leaving=None)
     return replace(record, retry_round=record.round, retry_cause=cause) if is_retry else record
 
 
