@@ -1,8 +1,4 @@
-"""Steps 1 and 2 of `reconcile()`: updates the record of where a program runs from host reports.
-
-A slot is a single-instance program, or one replica of a program. A round is a restart of the whole
-application that the master begins by itself.
-"""
+"""Steps 1 and 2 of `reconcile()`: updates where a program runs from the reports of its hosts."""
 
 from __future__ import annotations
 

@@ -188,10 +188,8 @@ def place(
         # A manual start ignores `apart`, the loading and the home.
         if found in (None, Obstacle.PARTNER, Obstacle.OVERLOADED, Obstacle.NOT_HOME):
             return manual
-    preferred = []
-    if (move := pending_move(slot)) is not None:
-        preferred.append(move.address)
-    preferred.append(slot.reserved_on)
+    move = pending_move(slot)
+    preferred = [move.address, slot.reserved_on] if move else [slot.reserved_on]
     is_chosen = cause.strategy in StartingStrategy.__members__
     if not is_chosen and run is not None and run.phase is not Phase.START_FAILED:
         preferred.append(run.address)

@@ -95,7 +95,6 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
 
     # Step 7: send what the reports do not reflect yet.
     outcomes = [_with_commands(cluster, o) if o.slot.assignment else o for o in plan.outcomes]
-    outcomes = [_with_fence_deadline(cluster, outcome) for outcome in outcomes]
     return Result(record, tuple(outcomes), endings, deadline_s)
 
 
@@ -444,18 +443,15 @@ def _placement_order(slot: Slot) -> int:
 # --- step 7 --------------------------------------------------------------------------------
 
 
-def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:
+def _with_commands(cluster: Cluster, outcome: Outcome) -> Outcome:
+    """Return an outcome with its commands, and with a deadline for the runs that await fencing."""
     status = outcome.status
     for run in outcome.slot.live_runs:
         at_s = fenced_s(cluster, run)
         if at_s is not None and (status.deadline_s is None or at_s < status.deadline_s):
             status = replace(status, deadline_s=at_s)
-    return outcome if status is outcome.status else replace(outcome, status=status)
-
-
-def _with_commands(cluster: Cluster, outcome: Outcome) -> Outcome:
     commands = (*_commands(cluster, outcome), *_stops_of_excluded_copies(cluster, outcome.slot))
-    return replace(outcome, commands=commands) if commands else outcome
+    return Outcome(outcome.slot, outcome.own_status, status, commands)
 
 
 def _stops_of_excluded_copies(cluster: Cluster, slot: Slot) -> Iterator[Command]:

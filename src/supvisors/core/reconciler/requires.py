@@ -1,7 +1,6 @@
 """Works out which entries of the rule `requires` are met, as an input of `reconcile()`.
 
 An *entry* is the name of an application or a namespec. A *dependent* is a program that has entries.
-A slot is a single-instance program, or one replica of a program.
 """
 
 from __future__ import annotations

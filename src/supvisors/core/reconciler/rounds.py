@@ -1,7 +1,6 @@
 """Step 3 of `reconcile()`: decides when to stop or restart an application or the cluster.
 
-A round is a restart of the whole application that the master begins by itself. A slot is a
-single-instance program, or one replica of a program.
+A round is a restart of the whole application that the master begins by itself.
 """
 
 from __future__ import annotations

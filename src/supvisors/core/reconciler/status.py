@@ -1,7 +1,4 @@
-"""Step 4 of `reconcile()`, first half: the status of each program or replica taken by itself.
-
-A slot is a single-instance program, or one replica of a program.
-"""
+"""Step 4 of `reconcile()`, first half: the status of each program or replica taken by itself."""
 
 from __future__ import annotations
 
@@ -355,8 +352,10 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     if slot.desired.is_disabled:
         return Status(State.DISABLED, cause=slot.desired.disable)
     failed = failure(cluster, application, slot)
-    if run is not None and failed is not None and not _is_repaired(slot, run, failed):
-        return Status(State.FAILED, failed, run.address, run.cause)
+    if run is not None and failed is not None:
+        is_repaired = failed in _REPAIRED and (slot.rule.is_service or is_retried(slot, run.cause))
+        if not is_repaired:
+            return Status(State.FAILED, failed, run.address, run.cause)
     status = _awaiting_report(cluster, unreported_start(slot))
     if status is None and run is not None:
         status = _previous_run_status(cluster, slot, run)
@@ -395,11 +394,6 @@ def _restarts_application(
     waits = attempt.host is None and (failed is Reason.HOST_SHUT_DOWN or slot.rule.apart)
     is_due = run.round == application.record.round and not cluster.predates_rules(run)
     return failed is not None and is_due and not waits
-
-
-def _is_repaired(slot: Slot, run: RunRecord, failed: Reason) -> bool:
-    """Return whether the running failure strategy starts a failed program again."""
-    return failed in _REPAIRED and (slot.rule.is_service or is_retried(slot, run.cause))
 
 
 def is_retried(slot: Slot, cause: Cause) -> bool:
