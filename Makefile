@@ -131,7 +131,7 @@ soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fenc
 	  tests/sim/test_self_fence.py tests/live/orchestration/test_self_fence.py \
 	  tests/golden/test_exploration.py tests/sim/test_replacement.py tests/sim/test_seeds.py \
 	  tests/sim/test_reload.py tests/sim/test_clones.py tests/clients/test_three_live.py \
-	  tests/publisher/test_events.py tests/journal/test_killed.py $(ARGS)
+	  tests/publisher/test_events.py tests/journal/test_killed.py tests/sim/test_long_failure.py $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)

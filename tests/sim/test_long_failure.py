@@ -1,4 +1,4 @@
-"""A service that can never start is retried for a simulated day, and nothing grows with that."""
+"""A service that can never start is retried for simulated days, and nothing grows with that."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from supvisors.core import Core, PeerLimits
 from supvisors.core.explain.health import group_problems
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
-from supvisors.domain.model import ApplicationRule, ProcessStatus
+from supvisors.domain.model import ProcessStatus
 from supvisors.journal.system_history import SystemHistory
-from tests.checker.builder import rule
 from tests.checker.history import Action
+from tests.rules.harness import book, in_application
 from tests.sim.faults import Plan
 from tests.sim.host import Agent
 from tests.sim.workload import Program, Workload
@@ -26,6 +26,9 @@ from tests.web.test_hook_damping import Receiver
 
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta")
 WEB: Final = "shop:web"
+SPREAD: Final = "<failover>spread</failover>"
+TOGETHER: Final = "<failover>together</failover>"
+REQUIRED: Final = '<program name="web"><required>true</required></program>'
 HOUR_S: Final = 3600
 DAY_S: Final = 24 * HOUR_S
 #: By this time the buffers of limited size are full. The slowest holds the table's recent changes.
@@ -37,11 +40,12 @@ STEP_S: Final = 10
 class Cluster(World):
     """Two hosts on which a service always fails to start, and the history and a hook of one."""
 
-    def __init__(self) -> None:
+    def __init__(self, elements: str) -> None:
+        rules = book(in_application(elements))
         workload = Workload(
-            programs={("shop", "web"): Program(start_failures=1.0)},
-            process_rules={WEB: rule(required=True)},
-            application_rules={"shop": ApplicationRule(1)},
+            programs={("shop", "web"): Program(start_failures=1.0), ("shop", "db"): Program()},
+            process_rules={f"shop:{name}": rules.process("shop", name) for name in ("web", "db")},
+            application_rules={"shop": rules.application("shop")},
         )
         lists = dict.fromkeys(HOSTS, HOSTS)
         limits = PeerLimits(tick_period_s=60.0)
@@ -101,27 +105,37 @@ def references(core: Core) -> int:
 
 
 @pytest.mark.slow
-def test_service_that_never_starts_causes_one_report_and_no_growth_in_a_day_and_can_be_stopped(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.timeout(HOUR_S)
+@pytest.mark.parametrize(
+    ("elements", "days"),
+    [
+        pytest.param(SPREAD + REQUIRED, 1, id="day"),
+        pytest.param(TOGETHER, 7, id="week", marks=pytest.mark.long("soak")),
+    ],
+)
+def test_service_that_never_starts_causes_one_report_and_no_growth_and_can_be_stopped(
+    monkeypatch: pytest.MonkeyPatch, elements: str, days: int
 ) -> None:
-    cluster = Cluster()
+    cluster = Cluster(elements)
     monkeypatch.setattr(time, "time_ns", lambda: cluster.hosts[HOSTS[0]].wall_ns)
     cluster.shown(300)  # until the first pass over the hosts has failed
     shown = cluster.shown(FILL_S)
     sizes = [references(agent.core) for agent in cluster.agents]
     tables = cluster.table_sizes()
     entries = cluster.entries.since(0)
-    shown |= cluster.shown(DAY_S - FILL_S)
+    notifications = len(cluster.hook.sent)
+    shown |= cluster.shown(days * DAY_S - FILL_S)
 
     runs = cluster.history.runs
-    assert len(runs) > DAY_S / 40
+    assert len(runs) > days * DAY_S / 40
+    assert [run.program for run in runs].count("shop:db") == 1
     ((problem, warning),) = shown
     assert problem == f"process_failed:{WEB}"
     assert warning.startswith(f"{WEB} keeps failing")
     assert [references(agent.core) for agent in cluster.agents] == pytest.approx(sizes, abs=1000)
     assert cluster.table_sizes() == pytest.approx(tables, abs=200)
     assert cluster.entries.since(0) == entries
-    assert len(cluster.hook.sent) < 50
+    assert len(cluster.hook.sent) == notifications < 50
 
     next(_ for _ in cluster.steps(HOUR_S) if runs[-1].end_s + 2 < cluster.scheduler.now_s)
     count = len(runs)
