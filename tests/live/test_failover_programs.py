@@ -65,3 +65,19 @@ def test_stop_and_crash_of_a_wrapper_end_its_group_but_no_other_session(host: Li
     for pid in survivors:
         os.kill(pid, signal.SIGKILL)
     assert survivors == lines(host)[1::2]
+
+
+def test_program_that_never_starts_has_one_lasting_warning_with_its_error(host: LiveHost) -> None:
+    start(host, "echo 1 >> lines; exit 3", "startsecs = 30\nstartretries = 0")
+    wait_for(lambda: reason(host) == "back_off")
+    attempts = len(lines(host))
+    shown = set()
+
+    def is_retried_twice() -> bool:
+        warnings = host.rpc().supvisors.get_status()["warnings"]
+        shown.add(tuple(each for each in warnings if "shop" in each))
+        return len(lines(host)) >= attempts + 2
+
+    wait_for(is_retried_twice)
+    ((warning,),) = shown
+    assert "code 3" in warning
