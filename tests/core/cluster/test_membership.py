@@ -159,6 +159,15 @@ def test_leaving_agent_is_not_marked_silent_during_its_grace_period() -> None:
     assert published(it.seconds(2), "beta")[-1] == "SILENT"
 
 
+def test_agent_that_leaves_before_it_sends_its_snapshot_has_the_same_grace_period() -> None:
+    it = stage("beta", met=False)
+    silent(it, "beta")
+    assert published(it.handle_input(it.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
+    it.handle_input(it.peers["beta"].ticked(2, leaving="agent", grace_s=15))
+    assert "SILENT" not in published(it.seconds(14), "beta")
+    assert published(it.seconds(2), "beta")[-1] == "SILENT"
+
+
 def test_grace_period_in_a_leave_notice_is_capped() -> None:
     it = stage("beta")
     silent(it, "beta")

@@ -452,6 +452,8 @@ class Membership(Reachability):
                 self.step(peer, AddressTrigger.NOT_EXPECTED)
             case AddressState.UNKNOWN if peer in self._away and peer.heartbeat is None:
                 self.step(peer, AddressTrigger.SILENT_FOR_MASTER)
+            case AddressState.CHECKING if now < live.grace_s:
+                pass
             case AddressState.CHECKING if now >= live.received_s + limits.inactivity_s:
                 self.step(peer, AddressTrigger.INACTIVE)
             case AddressState.CHECKING if now >= live.asked_s + self.list_timeout_s:
@@ -727,9 +729,8 @@ class Membership(Reachability):
             case AddressState.UNKNOWN:
                 return self._first_heartbeat_due_s(peer)
             case AddressState.CHECKING:
-                return min(
-                    live.received_s + limits.inactivity_s, live.asked_s + self.list_timeout_s
-                )
+                snapshot_s = max(live.asked_s + self.list_timeout_s, live.grace_s)
+                return min(self._kept_until_s(peer), snapshot_s)
             case AddressState.SILENT if peer.is_orphaned:
                 return self._kept_until_s(peer)
             case AddressState.RUNNING:
