@@ -52,6 +52,11 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     if previous is not None and _is_replaced_by_local_stop(slot, previous, assignment.run):
         cause = Cause(kind=CauseKind.MANUAL_STOP, address=assignment.run.address)
         others = tuple(replace(each, stop_requested=cause) for each in others)
+    for each in (*updated, *found):
+        hosts = assignment.unhealthy_hosts
+        is_spent = each.was_unhealthy and each.failures >= HOST_FAILURES_MAX
+        if is_spent and each.generation >= slot.desired.generation and each.address not in hosts:
+            assignment = replace(assignment, unhealthy_hosts=(*hosts, each.address))
     run = _satisfy_commands(application, slot, assignment.run)
     if run.is_retry and run.generation > assignment.run.generation:
         # An operator's start takes over an attempt that is in progress.
@@ -337,9 +342,10 @@ def _adopt(
     ] or candidates
     if candidates:
         run = max(candidates, key=lambda each: each.generation)
-        attempts = assignment.restart_attempts if run.generation <= assigned.generation else 0
+        if run.generation > assigned.generation:
+            assignment = _without_failures(assignment)
         run = replace(run, is_replaced=False, replaced_after_ms=0)
-        return Assignment(slot.namespec, slot.replica, run, restart_attempts=attempts)
+        return replace(assignment, run=run, failed_hosts=(), halted_at=0)
     return assignment if assigned is assignment.run else replace(assignment, run=assigned)
 
 

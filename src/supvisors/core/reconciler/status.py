@@ -555,9 +555,6 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     pause_s = max(pause_s, shortest_s)
     is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
     unhealthy_hosts = assignment.unhealthy_hosts
-    is_exhausted = run.was_unhealthy and run.failures >= HOST_FAILURES_MAX
-    if is_exhausted and run.address not in unhealthy_hosts:
-        unhealthy_hosts += (run.address,)
     has_exited = _has_crashed(run) or run.phase is Phase.RESTART_DUE
     is_continued = host == run.address and has_exited and run.failures < HOST_FAILURES_MAX
     failures = run.failures if is_continued else 0
