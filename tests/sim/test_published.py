@@ -62,6 +62,16 @@ class ForgetsFailuresWithoutMaster(Core):
         )
 
 
+class ForgetsFailuresWhileWaiting(Core):
+    """Shows the state from before a failure while the program waits for another one."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        views: Any = self._orchestrator.views
+        views._progress.is_still_failed = lambda _outcome: False
+        views._as_shown = lambda outcome: outcome
+
+
 CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
     "a follower restarts": (replace(SHOP, faults=(restart("beta"),)), ConfirmsAtOnce),
     "a host reboots": (replace(SHOP, faults=(restart("beta", kind="reboot"),)), ConfirmsAtOnce),
@@ -94,7 +104,7 @@ CASES: Final[dict[str, tuple[Scenario, type[Core]]]] = {
     ),
     "an optional program restarts": (
         replace(SHOP, commands=((40.0, "alpha", Action.RESTART, "shop:tool"),)),
-        mutants.without("views._progress.is_still_failed"),
+        ForgetsFailuresWhileWaiting,
     ),
 }
 
@@ -109,6 +119,59 @@ def test_every_published_status_is_true(name: str) -> None:
 def test_stop_of_an_optional_program_publishes_no_false_status() -> None:
     scenario = replace(SHOP, commands=((40.0, "alpha", Action.STOP, "shop:tool"),))
     assert not run_world(scenario.world()).failures
+
+
+def test_new_agent_shows_a_program_as_fatal_while_an_earlier_one_restarts() -> None:
+    scenario = replace(
+        SHOP,
+        rules={**SHOP.rules, "shop:tool": replace(SHOP.rules["shop:tool"], addresses=("alpha",))},
+        commands=((38.0, "alpha", Action.RESTART, "shop:tool"),),
+        faults=(restart("beta"),),
+    )
+    outcome = run_world(scenario.world())
+    assert not outcome.failures, outcome
+
+
+def test_new_agent_shows_a_program_as_fatal_that_a_reload_removed_from_its_only_host() -> None:
+    world = Scenario(
+        rules={"shop:db": SHOP.rules["shop:db"]},
+        faults=(
+            Fault(20.0, "reload", ("gamma",), 1.0),
+            Fault(70.0, "restart agent", ("beta",), 1.0),
+        ),
+    ).world()
+
+    def remove_groups_from_configuration() -> None:
+        supervisord = world.hosts["gamma"].supervisord
+        assert supervisord is not None
+        supervisord._workload = replace(world.workload, has_group=0.0)
+
+    world.scheduler.schedule(19.0, remove_groups_from_configuration)
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+
+
+def test_program_stays_fatal_while_an_earlier_replica_starts_on_an_undrained_host() -> None:
+    world = replace(
+        SHOP,
+        rules={**SHOP.rules, "shop:tool": ProcessRule(start_sequence=1, single=False)},
+        manual=("shop",),
+        commands=(
+            (20.0, "alpha", Action.DRAIN, "beta"),
+            (25.0, "alpha", Action.START_APPLICATION, "shop"),
+            (40.0, "alpha", Action.UNDRAIN, "beta"),
+        ),
+    ).world()
+    shown = {}
+
+    def look() -> None:
+        agent = world.hosts["alpha"].agent
+        assert agent is not None
+        shown.update({each.process_name: each.state for each in agent.core.statuses().processes})
+
+    world.scheduler.schedule(40.5, look)
+    assert not run_world(world).failures
+    assert shown["huge"] is ProcessState.FATAL
 
 
 @pytest.mark.parametrize("name", CASES)

@@ -89,7 +89,10 @@ class Iteration:
             return not membership.presumed_alive
         # Only the master has the lost hosts, the completed jobs and the programs that fit nowhere.
         needs_master = self._orchestrator.reconciler.has_slots or not self._addresses.is_alone
-        return self._orchestrator.views.is_current or coordinator.lacks_quorum or not needs_master
+        views = self._orchestrator.views
+        if views.is_current:
+            return not views.may_hide_failure()
+        return coordinator.lacks_quorum or not needs_master
 
     def _send_heartbeat(self, is_tick: bool) -> None:
         if not is_tick and self._heartbeats.is_waiting(self._clock.now):

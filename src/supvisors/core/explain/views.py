@@ -24,6 +24,7 @@ from supvisors.core.protocol.records import (
 from supvisors.core.reconciler.homes import Unit
 from supvisors.core.reconciler.model import (
     FAILURES,
+    IN_PROGRESS,
     RETRIES,
     UNSETTLED,
     Cluster,
@@ -115,10 +116,12 @@ class Views:
                 self._unplanned.pop(slot.key, None)
             else:
                 application = application_of(slot.namespec)
-                if application not in starting and self._progress.is_still_failed(outcome):
+                will_start = application in starting and outcome.own_status.state is State.STARTABLE
+                if not will_start and self._progress.is_still_failed(outcome):
                     self._stalled.setdefault(application, set()).add(slot.key)
                 else:
-                    self._progress.update_slot(outcome, is_ordered=self._is_ordered(outcome))
+                    shown = self._as_shown(outcome)
+                    self._progress.update_slot(shown, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
                 self.show_fenced_runs(slot)
                 status = outcome.status
@@ -126,6 +129,23 @@ class Views:
                 if not is_regular or _may_be_misplaced(slot) or slot.rule.apart:
                     self._irregular.add(slot.key)
         self._publish()
+
+    def _as_shown(self, outcome: Outcome) -> Outcome:
+        """Show a slot that fits nowhere as such, if it waits only for unrelated starts.
+
+        A new agent does not know that the slot was FATAL before these starts began.
+        """
+        status = outcome.status
+        is_behind = status.state is State.WAITING and status.reason is Reason.EARLIER_PROGRAM
+        if not is_behind or outcome.own_status.state is not State.UNSCHEDULABLE:
+            return outcome
+        is_in_sequence = any(
+            self._is_ordered(other) or other.status.cause == status.cause
+            for other in self._reconciler.samples(application_of(outcome.slot.namespec))
+            if other.own_status.state in IN_PROGRESS
+            and other.slot.start_order < outcome.slot.start_order
+        )
+        return outcome if is_in_sequence else replace(outcome, status=outcome.own_status)
 
     def show_fenced_runs(self, slot: Slot) -> None:
         """Show a `self_fence` program as FATAL once the lease of its silent host has expired.
@@ -190,6 +210,19 @@ class Views:
     def cluster(self) -> Cluster:
         """Return the cluster-wide input of `reconcile()`, such as the state of each host."""
         return self._slots.cluster(may_act=False)
+
+    def may_hide_failure(self) -> bool:
+        """Return whether a process that is down waits for a short pause, as after an update.
+
+        A new agent times each pause again, so the process may have been FATAL for a long time.
+        """
+        for outcome in filter(None, map(self._reconciler.get, self._irregular)):
+            status = outcome.own_status
+            if status.state is State.WAITING and status.deadline_s is not None:
+                process = self._processes.find(outcome.slot.namespec)
+                if process is not None and process.status is not None and not process.present:
+                    return True
+        return False
 
     def outcomes(self, namespec: str, stale: Collection[State] = (State.BLOCKED,)) -> list[Outcome]:
         """Return the `reconcile()` result for a program or for each replica, sorted by host.
