@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,42 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
 ) -> None:
     differences = list(baseline.differences(world, {seed: run_seed(world, seed)}))
     assert not differences, "\n".join(differences)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("world", "seed"),
+    [
+        ("mesh", 14062),
+        ("star", 14002),
+        *(("nats", seed) for seed in (14060, 14069, 15020, 15037, 16002, 16039)),
+    ],
+)
+def test_seed_that_once_found_a_bug_has_no_failure(world: str, seed: int) -> None:
+    outcome = run_seed(world, seed)
+    assert not outcome.failures, outcome
+
+
+def test_pending_application_restart_is_evaluated_again_when_its_only_host_fills_up() -> None:
+    """Alpha has no master, so the restart stays pending."""
+    rule = ProcessRule(start_sequence=1, addresses=("alpha",), expected_loading=60)
+    strategy = RunningFailureStrategy.RESTART_APPLICATION
+    world = Scenario(
+        rules={
+            "shop:db": replace(rule, apart="db", running_failure_strategy=strategy),
+            "lab:tool": rule,
+        },
+        manual=("lab",),
+        faults=(
+            Fault(20.0, "kill agent", ("beta",), 30.0),
+            Fault(20.0, "kill agent", ("gamma",), 30.0),
+            Fault(40.0, "crash", ("alpha", "shop:db")),
+            Fault(42.0, "start manually", ("alpha", "lab:tool")),
+        ),
+    ).world()
+    world.watch.equivalence_every = 1
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
 
 
 def test_rolling_restart_fails_when_a_second_one_takes_over_and_an_agent_is_missing() -> None:

@@ -673,12 +673,14 @@ class Reconciler:
 _DUE: Final = (State.STARTABLE, State.UNSCHEDULABLE)
 #: The reasons of running slots that may wait to be replaced.
 _KEPT_RUNNING: Final = (Reason.NOT_READY, Reason.REQUIREMENT)
-_HOST_SHORTAGES: Final = (
+#: The reasons that can change when a host gains or loses room for a slot.
+_BY_ROOM: Final = (
     Reason.NO_HOST_FITS,
     Reason.START_FAILED,
     Reason.BACK_OFF,
     Reason.HOST_UNREACHABLE,
     Reason.HOST_SHUT_DOWN,
+    Reason.APPLICATION_RESTARTS,
 )
 
 
@@ -720,7 +722,7 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
 
 def _depends_on_load(status: Status) -> bool:
     is_placed = status.state in (State.STARTABLE, State.OUTDATED)
-    return is_placed or status.reason in _HOST_SHORTAGES or status.reason in _KEPT_RUNNING
+    return is_placed or status.reason in _BY_ROOM or status.reason in _KEPT_RUNNING
 
 
 def _may_need_room(outcome: Outcome) -> bool:
