@@ -306,3 +306,9 @@ def test_an_unknown_message_of_another_version_is_a_version_error(head: bytes) -
 def test_rejects_an_invalid_range_of_versions(head: tuple[int, int]) -> None:
     content = json.loads(CODEC.encode(TICK)) | {"v": head[0], "since": head[1]}
     assert reason(msgspec.json.encode(content)) == "invalid value"
+
+
+def test_snapshot_omits_the_default_values_of_its_processes() -> None:
+    snapshot = PeerSnapshot("tap", 1, (ProcessInfo("g", "n", ProcessState.RUNNING),))
+    body = json.loads(CODEC.encode(SnapshotReply(1, "a", "boot", 2, snapshot)))["body"]
+    assert body["peer_list"]["processes"] == [{"group": "g", "name": "n", "state": 20}]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
@@ -19,12 +19,30 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.domain.model import AddressState, AddressStatus, ProcessInfo, ProcessState
+from supvisors.domain.model import (
+    BY_AUTORESTART,
+    AddressState,
+    AddressStatus,
+    ProcessInfo,
+    ProcessState,
+    Timing,
+)
 from tests.memory_bus import Network
 from tests.sim.scheduler import Scheduler
 
 PROCESSES: Final = 30
 DELAY_S: Final = 0.001
+#: It takes nearly 250 bytes in a snapshot, which omits default values.
+_PROCESS = ProcessInfo(
+    "",
+    "",
+    ProcessState.RUNNING,
+    event_ns=1_700_000_000 * 10**9,
+    cause=BY_AUTORESTART,
+    restarts=1,
+    timing=Timing(5, 5, 30),
+    program="background_worker",
+)
 
 
 @dataclass
@@ -86,7 +104,7 @@ class CrowdAgent:
         self.is_paused = False
         self._due_s: float | None = None
         infos = tuple(
-            ProcessInfo(f"app{n % 5}", f"{name}-{n}", ProcessState.RUNNING, pid=n + 1)
+            replace(_PROCESS, group=f"app{n % 5}", name=f"{name}-{n}", pid=n + 1)
             for n in range(PROCESSES)
         )
         self._handle_input(Started())

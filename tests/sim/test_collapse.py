@@ -17,9 +17,9 @@ pytestmark = pytest.mark.slow
 #: `make soak` takes 150.
 SIZE = 150 if os.environ.get("SUPVISORS_SOAK") else 30
 #: The length of one list of thirty processes.
-LIST_BYTES = 8_450
+LIST_BYTES = 7_500
 #: All lists together take a slow agent longer than the inactivity limit.
-SLOW_BYTE_S = 10.0 / 300_000
+SLOW_BYTE_S = 10.0 / 40 / LIST_BYTES
 
 
 def test_start_on_busy_machines_marks_no_host_silent() -> None:

@@ -360,6 +360,8 @@ class Codec:
         match envelope:
             case HeartbeatEnvelope(boot, seq, sent_ms, heartbeat):
                 form = HeartbeatEnvelope(boot, seq, sent_ms, _without_defaults(heartbeat))
+            case SnapshotReply(number, address, boot, seq, snapshot):
+                form = SnapshotReply(number, address, boot, seq, _without_defaults(snapshot))
             case RecordEnvelope(boot, seq, record):
                 form = _RecordForm(boot, seq, _named(record))
             case RecordsReply(number, address, boot, after, records):
@@ -400,8 +402,10 @@ class Codec:
 
 
 def _without_defaults(value: Any) -> Any:
-    """Omit fields that have their default value, because heartbeats are sent to every agent."""
+    """Omit fields that have their default value, in the messages that every agent receives."""
     kind: type = type(value)
+    if kind is tuple and value and is_dataclass(value[0]):
+        return [_without_defaults(each) for each in value]
     defaults = _defaults_of(kind)
     if defaults is None:
         return value
