@@ -132,13 +132,25 @@ def test_new_agent_shows_a_program_as_fatal_while_an_earlier_one_restarts() -> N
     assert not outcome.failures, outcome
 
 
-def test_new_agent_shows_a_program_as_fatal_that_a_reload_removed_from_its_only_host() -> None:
-    world = Scenario(
-        rules={"shop:db": SHOP.rules["shop:db"]},
-        faults=(
-            Fault(20.0, "reload", ("gamma",), 1.0),
-            Fault(70.0, "restart agent", ("beta",), 1.0),
+@pytest.mark.parametrize(
+    "faults",
+    [
+        pytest.param([Fault(70.0, "restart agent", ("beta",), 1.0)], id="new agent"),
+        pytest.param([Fault(70.0, "kill agent", ("gamma",), 20.0)], id="its host is silent"),
+        pytest.param(
+            [
+                *(Fault(70.0, "kill agent", (name,), 35.0) for name in ("alpha", "delta", "omega")),
+                *(Fault(at_s, "restart agent", ("gamma",), 1.0) for at_s in (85.0, 95.0)),
+            ],
+            id="its host is late twice without a master",
         ),
+    ],
+)
+def test_program_that_a_reload_removed_from_its_only_host_stays_fatal(faults: list[Fault]) -> None:
+    world = Scenario(
+        hosts=5,
+        rules={"shop:db": SHOP.rules["shop:db"]},
+        faults=(Fault(20.0, "reload", ("gamma",), 1.0), *faults),
     ).world()
 
     def remove_groups_from_configuration() -> None:

@@ -90,8 +90,10 @@ class ProgressTracker:
         It may wait for a stop that frees some load, and the master may give that load to another.
         """
         failed = self._failed.get(outcome.slot.namespec, {}).get(outcome.slot.replica)
-        is_pending = outcome.status.state in (State.WAITING, State.STARTABLE)
-        return is_pending and failed is not None and outcome.status.cause == failed.status.cause
+        status = outcome.status
+        awaits_host = status.state is State.FAILED and status.reason is Reason.HOST_UNREACHABLE
+        is_pending = awaits_host or status.state in (State.WAITING, State.STARTABLE)
+        return is_pending and failed is not None and status.cause == failed.status.cause
 
     def forget(self, namespec: str, replica: str) -> None:
         """Stop tracking a program or replica that no longer exists."""
@@ -129,7 +131,7 @@ class ProgressTracker:
         progress = {}
         for name in names:
             marked = self._programs.get(name, {})
-            was_failed = self._failed.pop(name, None)
+            was_failed = self._failed.pop(name, None) is not None  # `forget` may have emptied it
             if _Mark.FAILED in marked and (is_current or was_failed):
                 self._failed[name] = marked[_Mark.FAILED]
             self._override(cluster, name, marked, is_current)
