@@ -32,8 +32,12 @@ def lines(host: LiveHost) -> list[int]:
     return list(map(int, (host.directory / "lines").read_text().split()))
 
 
+def why(host: LiveHost) -> dict[str, object]:
+    return dict(host.rpc().supvisors.why_application("shop")[0])
+
+
 def reason(host: LiveHost) -> object:
-    return host.rpc().supvisors.why_application("shop")[0]["reason"]
+    return why(host)["reason"]
 
 
 @pytest.mark.parametrize("options", ["startsecs = 0", "autorestart = false\nstartsecs = 30"])
@@ -81,3 +85,22 @@ def test_program_that_never_starts_has_one_lasting_warning_with_its_error(host: 
     wait_for(is_retried_twice)
     ((warning,),) = shown
     assert "code 3" in warning
+
+
+def test_supervisorctl_stops_a_failing_program_between_two_attempts(host: LiveHost) -> None:
+    start(host, "echo 1 >> lines; exit 3", "startsecs = 30\nstartretries = 0")
+    wait_for(lambda: len(lines(host)) >= 3 and reason(host) == "back_off")
+    assert len(host.rpc().supervisor.stopProcessGroup("shop")) == 1
+    wait_for(lambda: why(host)["state"] == "stopped_by_operator")
+    assert host.info("shop")["statename"] == "STOPPED"
+
+
+def test_supervisorctl_stops_a_program_that_the_master_is_restarting(host: LiveHost) -> None:
+    start(host, "trap '' TERM; echo $$ >> lines; exec sleep 120", "stopwaitsecs = 600")
+    host.wait_state("shop", "RUNNING")
+    host.rpc().supvisors.restart_programs("shop", "", "", "", 1, False)
+    host.wait_state("shop", "STOPPING")
+    assert len(host.rpc().supervisor.stopProcessGroup("shop", False)) == 1
+    os.kill(lines(host)[0], signal.SIGKILL)
+    wait_for(lambda: why(host)["state"] == "stopped_by_operator")
+    assert len(lines(host)) == 1

@@ -7,7 +7,15 @@ from typing import Literal
 
 import pytest
 
-from supvisors.domain.runs import HOST_FAILURES_MAX, STABLE_S, Instructions, Phase, RunCommand
+from supvisors.domain.runs import (
+    HOST_FAILURES_MAX,
+    STABLE_S,
+    GroupRule,
+    Instruction,
+    Instructions,
+    Phase,
+    RunCommand,
+)
 from tests.runtime.test_run_tracker_health import CHECKED, DB, Host
 
 SERVICE = replace(CHECKED, counts_failures=True, is_sequenced=True, keeps_running=True)
@@ -85,6 +93,20 @@ def test_crashes_are_not_in_a_row_if_a_worker_has_exited_normally_between_them()
         assert host.runs.exited(DB, is_expected=True, autorestarts=True)
         assert host.runs.respawn(DB)
         host.runs.spawned(DB)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_standby_repeats_an_init_job_only_for_a_stopped_application(is_stopped: bool) -> None:
+    job = Instruction("shop:migrate", assigned_to="beta", is_sequenced=True)
+    web = replace(job, namespec="shop:web", is_service=True, keeps_running=True)
+    programs = (job, replace(web, is_stopped_elsewhere=is_stopped))
+    runs = Host(SERVICE).runs
+    runs.instruct(
+        Instructions(
+            programs=programs, group_rules=(GroupRule("shop", is_pattern=False, has_failover=True),)
+        )
+    )
+    assert runs.is_job_of_other_host(job.namespec) != is_stopped
 
 
 def test_health_restarts_and_crashes_share_the_count() -> None:

@@ -48,6 +48,8 @@ MASTER_WAIT_S: Final = 20
 _NO_INSTRUCTION: Final = Instruction("")
 _REPLACED_BY_UPDATE: Final = ACTIVE_PHASES | {Phase.CRASHED, Phase.RESTART_DUE, Phase.START_FAILED}
 _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.STOPPED_BY_UPDATE}
+#: The ends after which the master starts a service again.
+_INTERRUPTED: Final = (Phase.CRASHED, Phase.START_FAILED, Phase.STOPPED_BY_COMMAND)
 
 
 class Rejection(Enum):
@@ -345,8 +347,32 @@ class RunTracker:
         Its ID invalidates a start command that is on its way.
         """
         if (run := self._deferred_run(namespec)) is not None:
-            successor = self._local_run(namespec, run.origin, run.generation)
-            self._begin(namespec, replace(successor, round=run.round, has_started=True))
+            self._begin_successor(namespec, run)
+
+    def _begin_successor(self, namespec: str, run: Run) -> None:
+        successor = self._local_run(namespec, run.origin, run.generation)
+        self._begin(namespec, replace(successor, round=run.round, has_started=True))
+
+    def is_between_runs(self, namespec: str) -> bool:
+        """Return whether a program does not run, but comes back unless an operator stops it.
+
+        Under `failover`, this includes a service that the master retries, restarts or moves.
+        """
+        return self.awaits_restart(namespec) or self._interrupted_run(namespec) is not None
+
+    def _interrupted_run(self, namespec: str) -> Run | None:
+        run = self.run(namespec)
+        instruction = self.instruction(namespec)
+        if run is None or run.phase not in _INTERRUPTED or not self._has_failover(namespec):
+            return None
+        is_wanted_here = not (instruction.assigned_to or instruction.is_held or self.leaving)
+        return run if instruction.is_service and is_wanted_here else None
+
+    def stop_between_runs(self, namespec: str, caller: Hashable, *, is_trusted: bool) -> None:
+        """Record the stop of a program for which `is_between_runs` is true; see `stop_locally`."""
+        if (run := self._interrupted_run(namespec)) is not None:
+            self._begin_successor(namespec, run)
+        self.stop_locally(namespec, caller, is_trusted=is_trusted)
 
     # --- `supervisorctl start` under `failover` --------------------------------------------
 
@@ -365,6 +391,10 @@ class RunTracker:
         instruction = self.instruction(namespec)
         if instruction.keeps_running or instruction.is_held or namespec in self._local_stops:
             return False
+        if instruction.is_sequenced and not instruction.is_service:
+            held = [each.is_held for each in self._group_of(namespec) if each.keeps_running]
+            if held and all(held):
+                return False  # an init job must precede the services that this command starts
         return bool(instruction.assigned_to) and self.is_placed_by_master(namespec)
 
     def may_ask_master(self, *, is_trusted: bool) -> bool:
@@ -388,13 +418,16 @@ class RunTracker:
             return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
         if instruction.self_fence_s:
             return Rejection.SELF_FENCED
-        prefix = f"{namespec.partition(':')[0]}:"
-        siblings = (each for name, each in self._instructions.items() if name.startswith(prefix))
+        siblings = self._group_of(namespec)
         has_left = self._has_left(instruction) or any(
             each.shares_host and each.is_sequenced and self._has_left(each) for each in siblings
         )
         was_here = instruction.is_assigned_here or self.run(namespec) is not None
         return None if was_here and not has_left else Rejection.NOT_HOME
+
+    def _group_of(self, namespec: str) -> list[Instruction]:
+        prefix = f"{namespec.partition(':')[0]}:"
+        return [each for name, each in self._instructions.items() if name.startswith(prefix)]
 
     def _has_left(self, instruction: Instruction) -> bool:
         """Return whether the master may be running a program on another host.

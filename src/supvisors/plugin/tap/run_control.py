@@ -434,11 +434,13 @@ class RunControl:
 
     def cancel_restart(self, hooks: ProcessHooks) -> bool:
         """Record Supervisor's stop command if the process is being restarted; return if it was."""
-        if not self.tracker.awaits_restart(hooks.namespec):
+        # The agent's own stop arrives here too, when the run has ended but the process still runs.
+        is_running = hooks.process.state in RUNNING_STATES
+        if is_running or not self.tracker.is_between_runs(hooks.namespec):
             return False
         hooks.causes.record_stop(self._supervisord.options.mood)
-        self.tracker.stop_locally(hooks.namespec, self._caller(), is_trusted=not is_local())
-        if hooks.process.state == ProcessStates.EXITED:
+        self.tracker.stop_between_runs(hooks.namespec, self._caller(), is_trusted=not is_local())
+        if hooks.process.state in (ProcessStates.EXITED, ProcessStates.FATAL):
             hooks.process.change_state(ProcessStates.STOPPED)
         elif not hooks.process.pid:
             self._check_gone(hooks.namespec)

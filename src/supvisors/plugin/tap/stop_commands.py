@@ -1,7 +1,7 @@
-"""Lets Supervisor's own stop commands cancel a health restart, or an `autorestart` that waits.
+"""Lets Supervisor's own stop commands cancel a restart or a retry that has yet to happen.
 
-Such a process is STOPPING or EXITED, so Supervisor would skip it or report that it is not running.
-It would then be started again, although an operator wants it stopped.
+Such a process is not running, so Supervisor would skip it or reject the command. It would then be
+started again, although an operator wants it stopped.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def extend_stop_commands(guard: Guard, runs: RunControl) -> None:
 
     def is_running_or_restarting(process: Any) -> bool:
         hooks = hooks_of(process)
-        is_restarting = hooks is not None and runs.tracker.awaits_restart(hooks.namespec)
+        is_restarting = hooks is not None and runs.tracker.is_between_runs(hooks.namespec)
         return is_restarting or is_running(process)
 
     stopProcess.supvisors = True  # type: ignore[attr-defined]
