@@ -577,6 +577,11 @@ class ProcessRule:
         return self.is_restarted and not self.wait_exit
 
     @property
+    def start_order(self) -> float:
+        """Its start sequence as a sort key. Programs without one come last."""
+        return self.start_sequence if self.start_sequence > 0 else float("inf")
+
+    @property
     def completes_once(self) -> bool:
         """Whether a completion lasts until a restart, as for an init job or a one-shot program."""
         return self.wait_exit or self.has_failover

@@ -10,7 +10,7 @@ import pytest
 from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.explain.health import assess_health
 from supvisors.core.protocol.messages import RequestAction
-from supvisors.domain.model import HealthLevel, ProcessInfo, Timing
+from supvisors.domain.model import BY_COMMAND, HealthLevel, ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import HealthState, ProgramKind
 from tests.core.managed import ManagedCluster, SentCommand
@@ -184,6 +184,26 @@ def test_no_fault_moves_an_application_while_a_required_program_is_stopped() -> 
     shop.breaks("web", "beta")
     shop.run_for(20)
     assert shop.path("redis") == ["beta"]
+
+
+def test_stopping_the_healthy_services_does_not_let_an_old_failure_move_the_application() -> None:
+    shop = Shop("web dashboard").started()
+    shop.breaks("dashboard")
+    shop.run_for(10)
+    shop.ask_master("stop_process", "shop:web")
+    shop.run_for(40)
+    shop.ask_master("start_process", "shop:dashboard")
+    shop.run_for(10)
+    assert set(shop.path("dashboard")) == {"beta"}
+
+
+def test_last_working_service_moves_although_a_side_program_is_stopped() -> None:
+    shop = Shop("web dashboard").started()
+    shop.ask_master("stop_process", "shop:dashboard")
+    shop.execute_all()
+    shop.breaks("web", "beta", "gamma")
+    shop.run_for(5)
+    assert shop.where("shop:web") == ("delta",)
 
 
 def test_failures_that_alternate_between_a_job_and_a_service_are_paced() -> None:
@@ -375,6 +395,19 @@ def test_failed_program_is_retried_in_place_while_its_move_awaits_a_busy_worker(
     shop.run_for(5)
     assert shop.path("worker_0") == shop.path("worker_1") == ["beta", home]
     assert shop.path("redis") == list(dict.fromkeys(("beta", home)))
+
+
+def test_drain_finishes_although_a_program_was_restarted_by_hand_during_a_slow_stop() -> None:
+    shop = Shop("redis web worker").started()
+    shop.busy = {"shop:worker"}
+    shop.ask_master("drain", "beta")
+    shop.run_for(2)
+    shop.report_states("shop:web", "beta", S.STOPPING, S.STOPPED)
+    shop.report_states("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    shop.run_for(2)
+    shop.report_states("shop:worker", "beta", S.STOPPED)
+    shop.run_for(3)
+    assert {shop.where(f"shop:{name}") for name in ("redis", "web", "worker")} == {("gamma",)}
 
 
 def test_one_ready_process_satisfies_a_spread_program() -> None:

@@ -268,8 +268,7 @@ class Slot:
 
     @property
     def start_order(self) -> float:
-        """Its start sequence as a sort key. Programs without one come last."""
-        return self.rule.start_sequence if self.rule.start_sequence > 0 else math.inf
+        return self.rule.start_order
 
     @property
     def wait_order(self) -> tuple[float, int]:

@@ -39,7 +39,7 @@ from supvisors.core.reconciler.status import (
 )
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH, START_ALLOWANCE_S
-from supvisors.domain.runs import STABLE_S, Phase, ProgramKind
+from supvisors.domain.runs import HOST_FAILURES_MAX, STABLE_S, Phase, ProgramKind
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
@@ -83,7 +83,7 @@ class Moves:
             if (leaving := self._record.leaving) and not self._stops_slowly(leaving):
                 return replace(self._record, cause=leaving, leaving=None)
             for failed, run in () if leaving else self._failures():
-                is_vital = failed.slot.rule.required or not any(map(_may_work, self._outcomes))
+                is_vital = failed.slot.rule.required or self._has_no_service(failed.slot, run)
                 is_on_trial = failed.slot.namespec in self._record.unproven
                 if not is_vital and not is_on_trial:
                     continue  # it is retried in place
@@ -112,6 +112,14 @@ class Moves:
                     yield outcome, run
             elif status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
                 yield outcome, run
+
+    def _has_no_service(self, failed: Slot, run: RunRecord) -> bool:
+        """Return whether no service works because of a failure, and not of an operator's stop."""
+        attempts = failed.assignment.restart_attempts if failed.assignment else 0
+        was_working = run.has_started or run.cause.kind is CauseKind.CRASH
+        is_new = self._unit.failed_homes() or (was_working and attempts < HOST_FAILURES_MAX)
+        has_stopped = any(_is_stopped(slot) for slot in self._slots if slot.start_order < math.inf)
+        return not any(map(_may_work, self._outcomes)) and bool(is_new or not has_stopped)
 
     def _leave_home(
         self, failed: Outcome, run: RunRecord, *, is_vital: bool
@@ -279,7 +287,10 @@ class Moves:
         """Return OUTDATED if an application must leave its home and can, or READY if it cannot."""
         cluster = self._cluster
         live = [(slot, run) for slot in self._slots if (run := slot.active_run)]
-        causes = []
+        # A start by hand must not strand the programs that a drain has already stopped.
+        stranded = {o.status.cause for o in self._outcomes if o.status.state is State.UNSCHEDULABLE}
+        drains = (cluster.host(run.address).drain for slot, run in live if slot.rule.has_failover)
+        causes = [drain for drain in drains if drain and drain in stranded]
         for slot, run in live:
             if cause := relocation_cause(cluster, self._application, slot, run):
                 is_within = self._unit.place_of(run.address) == self._unit.place_of(cause.address)
@@ -304,11 +315,14 @@ def _is_due(status: Status) -> bool:
     return is_placed or status.reason is Reason.APPLICATION_RESTARTS
 
 
+def _is_stopped(slot: Slot) -> bool:
+    return slot.desired.is_stopped or bool(slot.run and is_stopped_by_operator(slot, slot.run))
+
+
 def _ties_to_home(slot: Slot) -> bool:
     """Return whether a program is required but was stopped, or runs but could not start again."""
-    is_stopped = slot.desired.is_stopped or (slot.run and is_stopped_by_operator(slot, slot.run))
     is_held = slot.desired.is_disabled or slot.unmet_outside
-    return bool((slot.rule.required and is_stopped) or (slot.live_runs and is_held))
+    return bool((slot.rule.required and _is_stopped(slot)) or (slot.live_runs and is_held))
 
 
 def _is_serving(slot: Slot) -> bool:

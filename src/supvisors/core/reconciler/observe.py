@@ -391,8 +391,5 @@ def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> R
 
 def is_same_run(one: RunRecord, other: RunRecord) -> bool:
     """Return whether two records describe the same run."""
-    return (
-        one.run_id == other.run_id
-        and one.address == other.address
-        and one.incarnation == other.incarnation
-    )
+    is_same_supervisord = one.address == other.address and one.incarnation == other.incarnation
+    return is_same_supervisord and one.run_id == other.run_id

@@ -5,7 +5,6 @@ An *entry* is the name of an application or a namespec. A *dependent* is a progr
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -265,17 +264,14 @@ class Requirements:
     def _ahead(self, entry: str) -> Iterator[str]:
         """Yield the dependents that are part of an entry, or come before it in a start sequence."""
         application = _application_of(entry)
+        rule = self._program_rule
         for name in self._entries.get(application, ()):
-            if entry in (name, application) or self._start_order(name) < self._start_order(entry):
+            if entry in (name, application) or rule(name).start_order < rule(entry).start_order:
                 yield name
         sequence = self._application_rule(application).start_sequence
         for other, names in self._entries.items():
             if 0 < self._application_rule(other).start_sequence < sequence:
                 yield from names
-
-    def _start_order(self, namespec: str) -> float:
-        sequence = self._program_rule(namespec).start_sequence
-        return sequence if sequence > 0 else math.inf
 
 
 def requirements_of(applications: Sequence[Application]) -> Requirements:

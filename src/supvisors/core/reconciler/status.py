@@ -294,9 +294,7 @@ def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | 
     The loss of a host is a failure only until that host is back, and only if the run was ready.
     """
     run = slot.run
-    if run is None or not is_final(slot, run):
-        return None
-    if run.generation < slot.desired.restart.timestamp:
+    if run is None or not is_final(slot, run) or run.generation < slot.desired.restart.timestamp:
         return None
     if run.round < application.record.retry_round:
         return None
