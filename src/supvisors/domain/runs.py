@@ -69,7 +69,8 @@ class Phase(StrEnum):
     STOPPED_UNTRUSTED = "stopped_untrusted"
     #: By a command of an agent.
     STOPPED_BY_COMMAND = "stopped_by_command"
-    #: An update or a reload replaced the program. This also replaces CRASHED and START_FAILED.
+    #: An update or a reload replaced the program. This also replaces CRASHED and START_FAILED,
+    #: and a local stop that `supervisorctl start` withdraws.
     STOPPED_BY_UPDATE = "stopped_by_update"
     #: By an orderly shutdown of supervisord.
     SUPERVISORD_EXITED = "supervisord_exited"

@@ -222,8 +222,8 @@ def move(
     """Move a program to another host.
 
     The program is stopped, and then started on HOST. Its rule must allow only one copy. If you name
-    a group, its running programs move one at a time. A program that waits for a host that is shut
-    down can be moved too.
+    a group, its running programs move one at a time, or together if it is colocated. A program that
+    waits for a host that is shut down can be moved too.
 
     Nothing is stopped if HOST is unknown, drained or unsuitable. If the program fails to start on
     HOST, it starts on another host that its rule allows, and the command exits with status 1. A

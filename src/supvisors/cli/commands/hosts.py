@@ -47,8 +47,8 @@ def drain(
 ) -> None:
     """Move programs off a host, for example before maintenance.
 
-    Programs that have rules are moved one at a time: each is stopped on the host and then started
-    on another. Programs without rules are not affected.
+    Programs that have rules are stopped on the host and then started on another. A colocated
+    application moves as a whole. Programs without rules are not affected.
 
     A program keeps running on the host if no other host can run it, if it is disabled, or if its
     rule requires a copy on every host. The command lists these programs and exits with status 1.

@@ -72,15 +72,15 @@ class Moves:
     def next_move(self, *, is_down: bool) -> ApplicationRecord | None:
         """Return the application's record with the cause for moving it now, or None if it stays.
 
-        Args:
-            is_down: it has no live process, and is not merely between an init job and a program.
+        If that record has `leaving`, only the slow programs stop for now. `is_down` means that the
+        application has no live process, and is not merely between an init job and a program.
         """
         is_colocated = self._application.rule.is_colocated
         is_halted = any(slot.assignment and slot.assignment.halted_at for slot in self._slots)
         if is_halted and not (is_colocated and self._unit.occupied()):
             return None
         if is_colocated and not is_halted and not any(map(_ties_to_home, self._slots)):
-            if (leaving := self._record.leaving) and not self._stops_slowly(leaving):
+            if (leaving := self._record.leaving) and not self._slow_programs(leaving):
                 return replace(self._record, cause=leaving, leaving=None)
             for failed, run in () if leaving else self._failures():
                 is_vital = failed.slot.rule.required or self._has_no_service(failed.slot, run)
@@ -136,7 +136,7 @@ class Moves:
         record = replace(
             self._record,
             cause=cause,
-            leaving=cause if self._stops_slowly(cause) else None,
+            leaving=cause if self._slow_programs(cause) else None,
             failed_homes=tuple(dict.fromkeys((*self._unit.failed_homes(), home))),
             failed_at=self._cluster.timestamp,
             fallback=home if has_worked else self._record.fallback,
@@ -152,7 +152,7 @@ class Moves:
                 return each
         return None
 
-    def _stops_slowly(self, failure: Cause) -> list[Slot]:
+    def _slow_programs(self, failure: Cause) -> list[Slot]:
         """Return the slow programs that come first in the stop order, while any of them is alive.
 
         They stop before the move begins, so that the failed program is retried in the meantime.
@@ -273,7 +273,7 @@ class Moves:
                 is_late = each.status.reason is Reason.NOT_READY and status.state is State.OUTDATED
                 is_running = slot.live_runs and each.status.state in (State.READY, State.OUTDATED)
                 yield Outcome(slot, status, status) if is_running or is_late else each
-        if (cause := self._record.leaving) and (slow := self._stops_slowly(cause)):
+        if (cause := self._record.leaving) and (slow := self._slow_programs(cause)):
             awaited = next(slot.namespec for slot in slow if slot.live_runs)
             waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, awaited, cause)
             for each in self._outcomes:
