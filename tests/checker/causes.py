@@ -219,7 +219,7 @@ class Causes:
         cause = replace(cause, restarts=command.action is Action.RESTART_APPLICATION)
         if slot.rule.start_sequence > 0:
             is_done = (
-                not cause.restarts and slot.rule.wait_exit and self._is_in_service(slot, cause)
+                not cause.restarts and slot.runs_once and self._is_in_service(slot, cause)
             )
             return replace(cause, after=_ANY - {Ending.COMPLETED}) if is_done else cause
         if cause.restarts and self._cluster.possibly_alive(slot, command):
@@ -235,7 +235,7 @@ class Causes:
             and cause.known_s < min(run.stopping_s, run.end_s)
             and not self._cluster.timeline.is_disturbed(run.host, cause.at_s, cause.known_s)
             for other in self._cluster.members(slot.application)
-            if other.rule.start_sequence > 0 and not other.rule.wait_exit
+            if other.rule.start_sequence > 0 and not other.runs_once
             for run in other.runs
         )
 
@@ -356,9 +356,9 @@ class Causes:
                 yield Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(run.end_s))
 
     def _new_homes(self, slot: Slot) -> Iterator[Cause]:
-        """Yield an event for each time that a colocated init job is repeated in another home."""
+        """Yield an event for each time that a colocated job is repeated in another home."""
         cluster = self._cluster
-        for before, run in pairwise(slot.runs if slot.rule.wait_exit else ()):
+        for before, run in pairwise(slot.runs if slot.runs_once else ()):
             is_new = cluster.place(slot, before.host) != cluster.place(slot, run.host)
             if is_new and cluster.is_colocated(slot) and before.ending is Ending.COMPLETED:
                 yield Cause(Kind.ORDERED_FAILOVER, before.end_s, run.start_s)

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.domain.model import ConciliationStrategy, RunningFailureStrategy
-from tests.checker.history import NEVER, Action, Ending, FaultKind, Run
+from supvisors.domain.model import START_ALLOWANCE_S, ConciliationStrategy, RunningFailureStrategy
+from tests.checker.history import NEVER, Action, Ending, FaultKind, Origin, Run
 from tests.checker.report import Exemption
 from tests.checker.slots import Cluster, Slot
 
@@ -16,8 +16,8 @@ RESTARTING: Final = (
     RunningFailureStrategy.RESTART_APPLICATION,
 )
 HOST_ENDINGS: Final = (Ending.POWER_LOST, Ending.SHUT_DOWN)
-#: For at most this long after a move, the fault of a side program may be blamed on the new place.
-NEW_PLACE_S: Final = 600.0
+#: A program that has worked for this long has shown that it can work on its host.
+WORKED_S: Final = 30.0
 
 
 @dataclass(frozen=True)
@@ -54,14 +54,54 @@ def is_new_place(cluster: Cluster, slot: Slot, run: Run) -> bool:
     An explicit `required = false` says that the application does without the program anywhere.
     """
     at_s = min(slot.overdue_s(run), run.end_s)
-    place = cluster.place(slot, run.host)
+    arrived_s = _arrival_s(cluster, slot, run.host, at_s)
+    if arrived_s == NEVER or has_worked(cluster, slot, arrived_s, at_s):
+        return False
+    return slot.rule.required or (
+        slot.rule.infers_required and not _was_failing(cluster, slot, arrived_s)
+    )
+
+
+def _arrival_s(cluster: Cluster, slot: Slot, host: str, at_s: float) -> float:
+    """Return when a slot's application came to a host from another place, or `NEVER`."""
+    place = cluster.place(slot, host)
     members = cluster.members(slot.application)
     runs = [each for member in members for each in member.runs if each.start_s <= at_s]
     away_s = [each.start_s for each in runs if cluster.place(slot, each.host) != place]
-    if not away_s or not (slot.rule.required or slot.rule.infers_required):
+    if not away_s:
+        return NEVER
+    return min((each.start_s for each in runs if each.start_s > max(away_s)), default=at_s)
+
+
+def has_worked(cluster: Cluster, slot: Slot, since_s: float, until_s: float) -> bool:
+    """Return whether a process that began in a period has worked for `WORKED_S` in that period."""
+    needed_s = WORKED_S + cluster.deadlines.message_s
+    if check := slot.rule.liveness:  # it takes this long to show that a process does not work
+        needed_s += check.within_s or START_ALLOWANCE_S
+        needed_s += check.failures * (check.period_s + check.timeout_s)
+    for run in (run for run in slot.runs if run.start_s >= since_s):
+        ready_s = slot.ready_s(run)
+        ends_s = [until_s, run.stopping_s, run.end_s, *(lapse.start_s for lapse in run.lapses)]
+        ends_s += [at_s for at_s in run.respawns_s if at_s > ready_s]
+        if cluster.timeline.calm_after(ready_s, run.host, lasting_s=needed_s) < min(ends_s):
+            return True
+    return False
+
+
+def _was_failing(cluster: Cluster, slot: Slot, moved_s: float) -> bool:
+    """Return whether a program was known to fail before a move, and no new place was to blame."""
+    runs = [run for run in slot.runs if run.start_s < moved_s]
+    failed = [r for r in runs if r.has_failed and cluster.reported_s(r, r.end_s) < moved_s]
+    if not failed or is_new_place(cluster, slot, failed[-1]):
         return False
-    arrived_s = min((each.start_s for each in runs if each.start_s > max(away_s)), default=at_s)
-    return at_s <= cluster.timeline.calm_after(arrived_s) + NEW_PLACE_S
+    # An operator's start or an update may follow a repair.
+    since_s = failed[-1].start_s
+    requests_s = [command.issued_s for command in slot.commands]
+    requests_s += [run.start_s for run in runs if run.origin is not Origin.AGENT]
+    requests_s += updates_s(cluster, failed[-1])
+    return failed[-1].host in cluster.sick_hosts(slot, moved_s) and not any(
+        at_s <= moved_s and since_s <= cluster.timeline.calm_after(at_s) for at_s in requests_s
+    )
 
 
 def departures(cluster: Cluster, application: str) -> Iterator[Failure]:

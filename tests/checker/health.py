@@ -113,6 +113,9 @@ def _check_drain_waits(
     if not _is_drained(causes, slot, stopped) or cluster.is_colocated(slot):
         return
     at_s = stopped.stopping_s
+    is_spread = cluster.configuration.applications[slot.application].is_spread
+    if is_spread and slot.program not in cluster.configuration.indexes:
+        return  # only the processes of a program with `numprocs` wait for each other
     for other in cluster.members(slot.application):
         for run in other.alive(at_s):
             moved = other.last_ended(run.start_s)
@@ -120,6 +123,7 @@ def _check_drain_waits(
                 moved is not None
                 and _is_drained(causes, other, moved)
                 and run is not stopped
+                and (other.section.name == slot.section.name or not is_spread)
                 and not cluster.is_manual(other, run)
                 and run.start_s + cluster.deadlines.message_s < at_s
                 and at_s < min(other.ready_s(run), other.overdue_s(run), run.stopping_s)

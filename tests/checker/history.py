@@ -51,6 +51,20 @@ class Deadlines:
     sick_host_s: float = 120.0
 
 
+@dataclass(frozen=True)
+class Section:
+    """The `[program:x]` section that defines a process.
+
+    Attributes:
+        is_one_shot: its options are those of a command that runs once, and it has no check.
+        stop_wait_s: its `stopwaitsecs`, which matters only above `Deadlines.stop_timeout_s`.
+    """
+
+    name: str
+    is_one_shot: bool = False
+    stop_wait_s: float = 0.0
+
+
 @dataclass(frozen=True, kw_only=True)
 class Configuration:
     """The first rules file, and the options that apply to the whole history.
@@ -66,6 +80,7 @@ class Configuration:
         labels: the labels of each host that has some.
         indexes: `process_num` minus `numprocs_start`, for the programs whose name uses the former.
         has_patterns: the rules match the applications by pattern instead of naming them.
+        sections: by namespec. A process without an entry is a server with a section of its own.
     """
 
     hosts: tuple[str, ...]
@@ -81,6 +96,14 @@ class Configuration:
     labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: Mapping[str, int] = field(default_factory=dict)
     has_patterns: bool = False
+    sections: Mapping[str, Section] = field(default_factory=dict)
+
+    def section(self, program: str) -> Section:
+        return self.sections.get(program) or Section(program)
+
+    def stop_timeout_s(self, program: str) -> float:
+        """Return for how long other programs wait for a program that is stopping."""
+        return max(self.deadlines.stop_timeout_s, self.section(program).stop_wait_s)
 
     @property
     def voters(self) -> tuple[str, ...]:
@@ -279,6 +302,7 @@ class Run:
         lapses: when it was not ready any more, because it was unhealthy or was spawned again.
             They are recorded only for programs with a check.
         health_restarts: each from the stop of an unhealthy process until the next spawn, if any.
+        respawns_s: when supervisord spawned each process after the first.
     """
 
     program: str
@@ -293,6 +317,7 @@ class Run:
     late_s: float = NEVER
     lapses: list[Interval] = field(default_factory=list)
     health_restarts: list[Interval] = field(default_factory=list)
+    respawns_s: list[float] = field(default_factory=list)
 
     @property
     def has_failed(self) -> bool:
@@ -354,6 +379,12 @@ class History:
     breakdowns: list[Breakdown] = field(default_factory=list)
     rules_changes: list[RulesChange] = field(default_factory=list)
 
+    def slow_stops(self, at_s: float) -> list[Run]:
+        """Return the runs with a long `stopwaitsecs` that have begun to stop by a time."""
+        usual_s = self.configuration.deadlines.stop_timeout_s
+        slow = {n for n, each in self.configuration.sections.items() if each.stop_wait_s > usual_s}
+        return [run for run in self.runs if run.program in slow and run.stopping_s <= at_s]
+
     def voters_at(self, at_s: float) -> tuple[str, ...]:
         """Return the hosts that could become master at a time."""
         return self.configuration.core or self.directors_at(at_s)
@@ -377,7 +408,9 @@ class SupervisordRecorder:
 
     def started(self, at_s: float, program: str, origin: Origin) -> None:
         """Record a new run, unless the previous one has not ended."""
-        if self._alive(program) is None:
+        if run := self._alive(program):
+            run.respawns_s.append(at_s)
+        else:
             self._latest[program] = Run(program, self._host, origin, at_s)
             self._history.runs.append(self._latest[program])
 
@@ -444,7 +477,8 @@ class SupervisordRecorder:
         rule = self._history.configuration.programs.get(run.program, ProcessRule())
         if self._is_shutting_down and (ending is Ending.CRASHED or rule.start_sequence > 0):
             return Ending.SHUT_DOWN
-        if ending is Ending.COMPLETED and not rule.keeps_running:
+        is_one_shot = self._history.configuration.section(run.program).is_one_shot
+        if ending is Ending.COMPLETED and (is_one_shot or not rule.keeps_running):
             return ending
         return Ending.START_FAILED if run.running_s == NEVER else Ending.CRASHED
 

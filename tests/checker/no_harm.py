@@ -11,8 +11,8 @@ from typing import Final
 
 from supvisors.domain.model import RunningFailureStrategy
 from tests.checker.causes import Causes, Kind
-from tests.checker.failures import is_new_place
-from tests.checker.history import Ending, Origin, Run
+from tests.checker.failures import has_worked, is_new_place
+from tests.checker.history import Ending, Origin, Run, application_of
 from tests.checker.report import Property, Report, Violation
 from tests.checker.slots import Cluster, Slot
 
@@ -35,13 +35,20 @@ def check_no_harm(cluster: Cluster, causes: Causes, report: Report) -> None:
                 continue
             at_s = run.stopping_s
             detail = f"{run} was stopped for a fault of {faults[-1][1]}"
-            if not any(s.rule.required or is_new_place(cluster, s, each) for s, each in faults):
+            if not any(_may_interrupt(cluster, *fault, at_s) for fault in faults):
                 report.add(Violation(Property.NO_HARM, "interrupted", at_s, detail))
             before_s = left_s.get(run.host, -PEACE_S)
             if at_s < before_s + PEACE_S and not _is_fresh_start(cluster, slot, before_s, at_s):
                 detail += f", although it had already left that host at {before_s:.2f} s"
                 report.add(Violation(Property.NO_HARM, "repeated", at_s, detail))
             left_s[run.host] = at_s
+
+
+def _may_interrupt(cluster: Cluster, slot: Slot, faulty: Run, at_s: float) -> bool:
+    """Return whether a fault still lasts, and is that of a required program or of a new place."""
+    if not cluster.is_colocated(slot) or has_worked(cluster, slot, faulty.end_s, at_s):
+        return False
+    return slot.rule.required or is_new_place(cluster, slot, faulty)
 
 
 def _faults_behind(
@@ -78,7 +85,9 @@ def _is_fresh_start(cluster: Cluster, slot: Slot, since_s: float, until_s: float
     times_s += [
         r.start_s for member in members for r in member.runs if r.origin is not Origin.AGENT
     ]
-    times_s += [at_s for i in cluster.history.installations for at_s in (i.start_s, i.end_s)]
+    for each in cluster.history.installations:
+        if application_of(each.program) == slot.application:
+            times_s += [each.start_s, each.end_s]
     times_s += [w.issued_s for each in cluster.drained.values() for w in each.sets + each.clears]
     times_s += [loss.at_s for loss in cluster.history.losses]
     return any(at_s <= until_s and since_s <= cluster.timeline.calm_after(at_s) for at_s in times_s)

@@ -324,7 +324,7 @@ def _check_has_stopped(
     if is_overridden or slot.may_be_held(since_s, at_s):
         return
     for run in slot.alive(at_s):
-        has_timed_out = run.stopping_s + cluster.deadlines.stop_timeout_s <= at_s
+        has_timed_out = run.stopping_s + cluster.configuration.stop_timeout_s(run.program) <= at_s
         is_new = run.start_s > since_s - cluster.deadlines.message_s
         if not (has_timed_out or is_new):
             detail = f"{stopped} was stopped while {run} was alive"

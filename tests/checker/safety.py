@@ -7,7 +7,7 @@ from itertools import pairwise
 from typing import Final
 
 from tests.checker.causes import Causes
-from tests.checker.desired import Switch
+from tests.checker.desired import Switch, Write
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.slots import Cluster, Slot, back_off_s
@@ -195,10 +195,25 @@ def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Repo
         report.add(violation, write.exemption or (None if is_received else Exemption.PARTITION))
 
 
+def _stop_due_s(cluster: Cluster, stop: Write, run: Run, since_s: float) -> float:
+    """Return by when a run must have ended. It may wait for the slow stops of the same command."""
+    stop_s = cluster.deadlines.stop_s
+    due_s = cluster.timeline.calm_after(since_s, run.host, lasting_s=stop_s)
+    stopped = {
+        slot.program
+        for slot in cluster.slots
+        if any(write.source is stop.source for write in slot.stopped.sets)
+    }
+    for slow in sorted(cluster.history.slow_stops(cluster.now_s), key=lambda r: r.stopping_s):
+        if (slow is run or slow.program in stopped) and slow.stopping_s <= due_s:
+            due_s = max(due_s, cluster.timeline.calm_after(slow.end_s, run.host, lasting_s=stop_s))
+    return due_s
+
+
 def _check_stop_is_completed(cluster: Cluster, switch: Switch, run: Run, report: Report) -> None:
     for stop in switch.sets:
         since_s = max(stop.acknowledged_s, run.start_s)
-        due_s = cluster.timeline.calm_after(since_s, run.host, lasting_s=cluster.deadlines.stop_s)
+        due_s = _stop_due_s(cluster, stop, run, since_s)
         at_s = min(due_s, cluster.now_s)
         if since_s == NEVER or not run.is_alive(at_s):
             continue

@@ -25,6 +25,7 @@ from tests.checker.history import (
     Origin,
     Result,
     Run,
+    Section,
     application_of,
 )
 from tests.checker.report import Exemption, Property, Violation
@@ -76,6 +77,7 @@ class Slot:
 
     program: str
     rule: ProcessRule
+    section: Section
     hosts: tuple[str, ...]
     is_automatic: bool
     runs: list[Run]
@@ -87,6 +89,11 @@ class Slot:
     @property
     def application(self) -> str:
         return application_of(self.program)
+
+    @property
+    def runs_once(self) -> bool:
+        """Whether it is an init job or a one-shot program."""
+        return self.rule.wait_exit or self.section.is_one_shot
 
     @property
     def failed_hosts(self) -> set[str]:
@@ -290,7 +297,7 @@ class Cluster:
         )
 
     def quiet_since_s(self, at_s: float) -> float:
-        """Return the time of the last fault, command, unprompted exit or recovery up to `at_s`."""
+        """Return the time of the last fault, command, unprompted exit, slow stop or recovery."""
         times_s = [command.issued_s for command in self.history.commands]
         for fault in self.history.faults:
             is_over = fault.end_s < NEVER or fault.kind is not FaultKind.HOST_DOWN
@@ -299,6 +306,7 @@ class Cluster:
         for periods in (self.history.installations, self.history.breakdowns):
             times_s += [each_s for each in periods for each_s in (each.start_s, each.end_s)]
         times_s += [change.at_s for change in self.history.rules_changes]
+        times_s += [min(run.end_s, at_s) for run in self.history.slow_stops(at_s)]
         for run in (run for slot in self.slots for run in slot.runs):
             if run.origin is not Origin.AGENT:
                 times_s.append(run.start_s)
@@ -345,7 +353,7 @@ class Cluster:
             each for each in members if each in (slot, *alive) or each.rule.start_sequence > 0
         ]
         is_held = any(each.may_be_held(at_s) for each in alive)
-        return [] if is_held else self._hosts_for(needed, at_s)
+        return [] if is_held else self._homes_for(slot, needed, at_s)
 
     def is_colocated(self, slot: Slot) -> bool:
         distribution = self.configuration.applications[slot.application].distribution
@@ -404,7 +412,28 @@ class Cluster:
         if any(run.ending is Ending.START_FAILED for run in lasts):
             return []
         needed = [each for each in members if each is slot or each.rule.start_sequence > 0]
-        return [host for host in self._hosts_for(needed, at_s) if host in hosts]
+        homes = self._homes_for(slot, needed, at_s)
+        # The application may choose a home that does not define this program.
+        is_certain = all(self.defines(host, slot, at_s) for host in homes)
+        return [host for host in homes if host in hosts and is_certain]
+
+    def defines(self, host: str, slot: Slot, at_s: float) -> bool:
+        """Return whether the supervisord of a host has a slot's program at a time."""
+        return any(
+            each.host == host and each.program == slot.program and each.start_s <= at_s < each.end_s
+            for each in self.history.installations
+        )
+
+    def _homes_for(self, slot: Slot, slots: list[Slot], at_s: float) -> list[str]:
+        """Return the hosts for an application. Under `failover` they may lack optional programs."""
+        if not slot.rule.has_failover:
+            return self._hosts_for(slots, at_s)
+        homes = []
+        for host in slot.hosts:
+            needed = [s for s in slots if s.rule.required or self.defines(host, s, at_s)]
+            if needed and host in self._hosts_for(needed, at_s):
+                homes.append(host)
+        return homes
 
     def _hosts_for(self, slots: list[Slot], at_s: float) -> list[str]:
         """Return the hosts that have all of some slots, and room for all of them."""
@@ -445,6 +474,7 @@ class Cluster:
                 yield Slot(
                     program=program,
                     rule=rule,
+                    section=self.configuration.section(program),
                     hosts=hosts,
                     is_automatic=rule.start_sequence > 0 and application.start_sequence > 0,
                     runs=[run for run in runs if rule.single or run.host in hosts],

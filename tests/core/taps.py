@@ -163,7 +163,7 @@ class Tap:
         restarts: int = 0,
         again: bool = False,
     ) -> ProcessChanged:
-        before = self.known.get((group, name))
+        before = self.known.get((group, name)) or ProcessInfo(group, name, state)
         self.known[group, name] = ProcessInfo(
             group,
             name,
@@ -171,12 +171,14 @@ class Tap:
             expected,
             pid if state in SPAWNED else 0,
             wall_ns,
-            exit_facts or (before.exit if before is not None else None),
+            exit_facts or before.exit,
             cause,
             restarts,
             again,
-            index=before.index if before is not None else None,
-            program=before.program if before is not None else "",
+            index=before.index,
+            program=before.program,
+            timing=before.timing,
+            kind=before.kind,
         )
         self.track(self.known[group, name])
         self.number += 1

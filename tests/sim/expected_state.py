@@ -30,7 +30,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.runs import Instruction
-from tests.checker.history import Ending, History
+from tests.checker.history import NEVER, Ending, History, application_of
 from tests.checker.slots import allowed_hosts
 from tests.checker.timeline import Timeline
 from tests.core import reference_model
@@ -89,7 +89,21 @@ def unexplained(hosts: Mapping[str, Host], workload: Workload, history: History)
         is_named |= any(name in plan.waiting + plan.active for plan in master.view.plans)
         if is_automatic and not is_named and not has_completed(history, name):
             found.append(name)
-    return found
+    return [name for name in found if not is_omitted(history, name)]
+
+
+def is_omitted(history: History, namespec: str) -> bool:
+    """Return whether an application with `failover` now consists only of its other programs."""
+    name = application_of(namespec)
+    application = history.configuration.applications[name]
+    runs = [run for run in history.runs if application_of(run.program) == name]
+    if not application.failover or not runs:
+        return False
+    defining = {i.host for i in history.installations if i.program == namespec and i.end_s == NEVER}
+    if not application.is_colocated or history.configuration.programs[namespec].required:
+        return not defining
+    homes = {run.host for run in runs if run.end_s == NEVER} or {runs[-1].host}
+    return not homes <= defining
 
 
 def differences(

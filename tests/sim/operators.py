@@ -45,6 +45,7 @@ _WEIGHTS: Final = {
     Action.CONCILIATE: 4,
     Action.END_CLUSTER: 1,
 }
+_ROLLED: Final = ("office:*", "office:*", "office:clock", "shop:*", "lab:*", "blog:*")
 _STRATEGIES: Final = ("", "", *BASIC_STRATEGIES)
 _DISRUPTIVE: Final = (
     Action.STOP,
@@ -192,7 +193,8 @@ class Operators:
         self._send(host, command, *self._method(command, target))
 
     def _scale(self, host: str, rng: Random) -> None:
-        program = rng.choice(list(SCALED.values()))
+        rules = self._workload.process_rules
+        program = rng.choice([program for name, program in SCALED.items() if name in rules])
         names = sorted(name for name in SCALED if SCALED[name] == program)
         names.sort(key=lambda name: self._workload.indexes.get(name, 0))
         command = Command(
@@ -252,6 +254,7 @@ class Operators:
         )
 
     def _random_target(self, action: Action) -> str:
+        groups = self._workload.groups
         match action:
             case Action.CONCILIATE | Action.END_CLUSTER:
                 return ""
@@ -260,7 +263,9 @@ class Operators:
             case Action.START_APPLICATION | Action.STOP_APPLICATION | Action.RESTART_APPLICATION:
                 return self._rng.choice(list(self._workload.application_rules))
             case Action.ROLLING_RESTART:
-                return self._rng.choice(["office:*", "office:*", "office:clock", "shop:*", "lab:*"])
+                return self._rng.choice([n for n in _ROLLED if application_of(n) in groups])
+            case _ if "yard" not in groups:
+                pass
             case Action.START | Action.START_HERE | Action.STOP if self._rng.random() < 0.1:
                 return "yard:gate"
             case Action.START if self._rng.random() < 0.4:

@@ -146,6 +146,7 @@ def describe(history: History) -> Iterator[str]:
         flags = (
             "required " * rule.required
             + "wait_exit " * rule.wait_exit
+            + "one-shot " * configuration.section(name).is_one_shot
             + "each " * (not rule.single)
             + f"apart {rule.apart} " * bool(rule.apart)
             + "readiness " * bool(rule.readiness)

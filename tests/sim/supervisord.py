@@ -31,7 +31,7 @@ from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action
-from tests.sim.workload import SCALED, Key, Workload
+from tests.sim.workload import Key, Workload
 
 S = ProcessState
 
@@ -568,16 +568,20 @@ class Supervisord:
     # --- helpers ---------------------------------------------------------------------------
 
     def _new_infos(self, group: str) -> tuple[ProcessInfo, ...]:
-        indexes = self._workload.indexes
+        workload = self._workload
+        programs = {name: workload.program((group, name)) for name in workload.groups[group]}
         return tuple(
             ProcessInfo(
                 group,
                 name,
                 S.STOPPED,
-                index=indexes.get(f"{group}:{name}"),
-                program=SCALED.get(f"{group}:{name}", name),
+                index=workload.indexes.get(f"{group}:{name}"),
+                program=workload.section((group, name)),
+                timing=program.timing,
+                kind=program.kind,
             )
-            for name in self._workload.groups[group]
+            for name, program in programs.items()
+            if self.tap.address not in program.missing_on
         )
 
     def _add_processes(self, infos: Iterable[ProcessInfo]) -> None:

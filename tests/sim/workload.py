@@ -11,13 +11,16 @@ from typing import Final, Literal
 from supvisors.core import Policy
 from supvisors.core.rulebook import RuleBook
 from supvisors.domain.model import (
+    DEFAULT_TIMING,
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
     StartingFailureStrategy,
     StartingStrategy,
+    Timing,
 )
+from supvisors.domain.runs import ProgramKind
 from tests.core.fixed_rules import FixedRules
 
 Key = tuple[str, str]
@@ -30,6 +33,8 @@ FIRST_FULL_SEED: Final = 3000
 FIRST_RECOVERY_SEED: Final = 5000
 #: The first seed that also generates `failover`, `apart` and `scale`.
 FIRST_FAILOVER_SEED: Final = 10000
+#: The first seed that also generates the realistic group of `groups.py`.
+FIRST_GROUP_SEED: Final = 20000
 #: The digest of the rules file that contains `Workload.edited_rules`.
 EDITED: Final = "edited"
 #: The programs that operators scale, by the namespec of each process.
@@ -38,6 +43,8 @@ SCALED: Final = {
     "office:mail": "staff",
     "office:clock": "clock",
     "shop:db": "db",
+    "blog:worker_0": "worker",
+    "blog:worker_1": "worker",
 }
 #: The strategies that every seed draws from. Adding one would change what recorded seeds replay.
 BASIC_STRATEGIES: Final = tuple(StartingStrategy)[:3]
@@ -59,6 +66,7 @@ class Program:
         stop_time_s: the range of the time that it takes to stop.
         ready_after_s: the range of the time until it passes a readiness check; None for never.
         hangs_after_s: the same until it then fails a liveness check for good.
+        missing_on: the hosts that define its group without it.
     """
 
     autostart: float = 0.0
@@ -70,6 +78,9 @@ class Program:
     stop_time_s: tuple[float, float] = (0.01, 1.5)
     ready_after_s: tuple[float, float] | None = (0.0, 0.0)
     hangs_after_s: tuple[float, float] | None = None
+    kind: ProgramKind = ProgramKind.SERVER
+    timing: Timing = DEFAULT_TIMING
+    missing_on: tuple[str, ...] = ()
 
 
 _UNMANAGED: Final = Program(autostart=0.7, autorestart="random", start_failures=0.2)
@@ -145,6 +156,10 @@ class Workload:
     def program(self, key: Key) -> Program:
         """Return how a program behaves."""
         return self.programs.get(key, _UNMANAGED)
+
+    def section(self, key: Key) -> str:
+        """Return the name of the `[program:x]` section that defines a process."""
+        return SCALED.get(":".join(key), key[1])
 
     def is_single(self, namespec: str) -> bool:
         """Return whether a second copy of a process is a conflict."""

@@ -18,6 +18,7 @@ from supvisors.core.protocol.inputs import Input, SetFence
 from supvisors.core.protocol.messages import HostLost
 from supvisors.core.protocol.outputs import AppendRecord, CompleteRequest, Output, Publish
 from supvisors.domain.model import AddressState, AddressStatus, Topology
+from supvisors.domain.runs import ProgramKind
 from tests.checker import history as recorded
 from tests.checker.check import check
 from tests.checker.report import Report
@@ -34,6 +35,7 @@ from tests.sim.fast_ticks import with_fast_ticks
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh, with_core
 from tests.sim.floods import with_flood
 from tests.sim.formulas import with_formulas
+from tests.sim.groups import with_group
 from tests.sim.health import CHECK_PERIOD_S, Checks, with_health
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
@@ -184,7 +186,8 @@ class World:
         workload = random_workload(rng, names, is_busy=not self.plan.has_incidents)
         workload = with_formulas(with_addresses(workload, self.plan, seed), seed)
         workload = with_failover(with_placements(workload, self.plan, seed), seed)
-        return with_apart(with_recovery(with_health(workload, seed), seed), seed)
+        workload = with_apart(with_recovery(with_health(workload, seed), seed), seed)
+        return with_group(workload, names, seed)
 
     def _configuration(self) -> recorded.Configuration:
         return recorded.Configuration(
@@ -201,6 +204,14 @@ class World:
             labels=self.workload.labels,
             indexes=self.workload.indexes,
             has_patterns=self.workload.has_patterns,
+            sections={
+                ":".join(key): recorded.Section(
+                    self.workload.section(key),
+                    is_one_shot=program.kind is ProgramKind.ONE_SHOT,
+                    stop_wait_s=program.timing.stopwaitsecs,
+                )
+                for key, program in self.workload.programs.items()
+            },
         )
 
     def _make_network(self) -> DeliveryRule:
@@ -618,8 +629,8 @@ class World:
 
     def _await_agents(self) -> None:
         """Run until a cluster restart or shutdown is over, because fences are lifted at agents."""
-        limit_s = self.scheduler.now_s + DEADLINES.settle_s
-        while self.scheduler.now_s < limit_s and not all(
+        began_s = self.scheduler.now_s
+        while self.scheduler.now_s < max(began_s, self._slow_stop_s()) + DEADLINES.settle_s and not all(
             (agent := self.hosts[name].agent) is not None
             and agent.connected
             and agent.view.supvisors.state not in ENDING
@@ -681,7 +692,7 @@ class World:
         limit_s = CONVERGENCE_S + (ABSENCE_S if self.plan.absent else 0.0)
         limit_s += PLANS_S if self.workload.has_rules else 0.0
         while faults := self._differences() or self._unfinished():
-            if self.scheduler.now_s - healed_s > limit_s:
+            if self.scheduler.now_s - max(healed_s, self._slow_stop_s()) > limit_s:
                 rule = "convergence" if self._differences() else "every plan and command finishes"
                 raise InvariantError(rule, f"after {limit_s:.0f} s still: {'; '.join(faults)}")
             self.scheduler.run(self.scheduler.now_s + 0.5)
@@ -690,6 +701,11 @@ class World:
             self.scheduler.run(self.scheduler.now_s + 1.0)
             if faults := self._lasting_differences():
                 raise InvariantError("convergence", f"it did not last: {'; '.join(faults)}")
+
+    def _slow_stop_s(self) -> float:
+        """Return the last time at which a program was taking long to stop."""
+        now_s = self.scheduler.now_s
+        return max((min(run.end_s, now_s) for run in self.history.slow_stops(now_s)), default=0.0)
 
     def _unfinished(self) -> list[str]:
         numbers = self.watch.numbers
