@@ -8,15 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import pairwise
+from typing import Final
 
 from supvisors.domain.model import ConciliationStrategy, StartingStrategy
-from tests.checker.causes import Causes, stops_application
+from tests.checker.causes import Causes, Kind, stops_application
 from tests.checker.convergence import is_held_up
 from tests.checker.failures import RESTARTING, conciliations, may_be_given_up
 from tests.checker.health import HEALTH_RESTART_WINDOW_S
 from tests.checker.history import Ending, FaultKind, Origin
+from tests.checker.no_harm import PEACE_S
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.slots import Cluster, Slot
+
+_UPDATES: Final = {Ending.UPDATED, Ending.UNFINISHED_UPDATE}
 
 
 def check_availability(cluster: Cluster, causes: Causes, report: Report) -> None:
@@ -68,7 +72,7 @@ def _check_service(
         if not hosts:
             since_s = next_s
             continue
-        due_s = since_s + _bound_s(cluster, slot, hosts, at_s)
+        due_s = since_s + _bound_s(cluster, slot, hosts, since_s, at_s)
         if next_s > due_s or next_s == cluster.now_s:
             detail = f"{len(copies)} copies of {slot} have worked since {since_s:.2f} s"
             detail += f", although it can work on {', '.join(hosts)}"
@@ -85,6 +89,8 @@ def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     if not slot.stopped.certainly_cleared(at_s) or slot.may_be_held(at_s):
         return False
     alive = slot.alive(at_s)
+    if _awaits_slow_stop(cluster, causes, slot, at_s):
+        return False
     if len(alive) > 1:
         return cluster.resolves_by_default(slot, alive)
     for run in [] if alive else cluster.last_runs(slot, at_s):
@@ -96,6 +102,29 @@ def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     return not may_be_given_up(cluster, slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
 
 
+def _awaits_slow_stop(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+    """Return whether a slot waits for its old copy, or for a stop of its own restart or move."""
+    runs = [run for each in cluster.members(slot.application) for run in each.alive(at_s)]
+    last = slot.last_ended(at_s)
+    for slow in (run for run in cluster.history.slow_stops(at_s) if run.is_alive(at_s)):
+        found = causes.of_stop.get(slow, [])
+        if slow in slot.runs or any(c.restarts and c.source in slot.commands for c in found):
+            return True
+        if slow not in runs:
+            continue
+        is_updated = last and last.host == slow.host and {last.ending, slow.ending} <= _UPDATES
+        is_restarted = any(c.restarts and c.kind is not Kind.PROGRAM_COMMAND for c in found)
+        # A colocated application changes its home only after all its processes have ended.
+        is_leaving = cluster.is_colocated(slot) and (
+            cluster.drained[slow.host].possibly_set(slow.stopping_s, at_s)
+            or slow.host in cluster.sick_hosts(slot, at_s)
+            or all(run.stopping_s <= at_s for run in runs)
+        )
+        if is_updated or is_restarted or is_leaving:
+            return True
+    return False
+
+
 def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:
     """Return the allowed hosts on which a service can work."""
     sick = cluster.sick_hosts(slot, at_s)
@@ -104,19 +133,42 @@ def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:
     if is_local or not (sick and cluster.is_colocated(slot)):
         return hosts
     members = cluster.members(slot.application)
-    if not slot.rule.required:  # its application does not move for it
-        return hosts if any(each.alive(at_s) for each in members if each is not slot) else []
+    is_alone = not any(each.alive(at_s) for each in members if each is not slot)
+    is_tied = any(each.rule.required and each.stopped.possibly_set(at_s) for each in members)
+    if is_tied or not (slot.rule.required or is_alone):  # its application does not move for it
+        return [] if is_alone else hosts
     sick = sick.union(*(cluster.sick_hosts(each, at_s) for each in members if each.rule.required))
-    return [host for host in cluster.new_homes(slot, at_s) if host not in sick]
+    homes = cluster.new_homes(slot, at_s)
+    return [host for host in homes if host not in sick and cluster.defines(host, slot, at_s)]
 
 
-def _bound_s(cluster: Cluster, slot: Slot, hosts: list[str], at_s: float) -> float:
+def _bound_s(cluster: Cluster, slot: Slot, hosts: list[str], since_s: float, at_s: float) -> float:
     """Return how long the cluster may take. It can find a sick host only by trying that host."""
     bound_s = cluster.settle_s(at_s)
     bound_s += cluster.deadlines.sick_host_s * len(cluster.sick_hosts(slot, at_s))
+    bound_s += _peace_s(cluster, slot, hosts, since_s)
     # A check that has failed on every host may be wrong, so the cluster tries only rarely.
     unhealthy = {run.host for run in slot.runs if run.health_restarts and run.start_s <= at_s}
     return bound_s + (HEALTH_RESTART_WINDOW_S if unhealthy.issuperset(hosts) else 0.0)
+
+
+def _peace_s(cluster: Cluster, slot: Slot, hosts: list[str], since_s: float) -> float:
+    """Return how long an application may stay on a sick host, after it has tried the others."""
+    if not (cluster.is_colocated(slot) and cluster.sick_hosts(slot, since_s)):
+        return 0.0
+    members = cluster.members(slot.application)
+    failed = [r for s in members for r in s.runs if r.has_failed or s.overdue_s(r) < r.end_s]
+    tried = {cluster.place(slot, run.host) for run in failed}
+    is_disruptive = any(
+        run.end_s > since_s or (each.section.is_one_shot and run.ending is Ending.COMPLETED)
+        for each in members
+        for run in each.runs
+        if each is not slot and not run.has_failed
+    )
+    if not is_disruptive or any(cluster.place(slot, host) not in tried for host in hosts):
+        return 0.0
+    # A pause that doubles exceeds the sum of the earlier ones by its first length.
+    return PEACE_S + max(0.0, since_s - min(run.start_s for run in failed))
 
 
 def _exemption(slot: Slot, at_s: float) -> Exemption | None:

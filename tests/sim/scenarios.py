@@ -18,6 +18,7 @@ from supvisors.domain.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
+from supvisors.domain.runs import ProgramKind
 from tests.checker.history import NEVER, Action, application_of
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.health import LIVENESS
@@ -100,6 +101,7 @@ def _init_job(host: str) -> ProcessRule:
     return replace(_pinned(host), required=True, wait_exit=True)
 
 
+_SIDE: Final = replace(_service("*"), has_failover=True, infers_required=True)
 _JOB: Final = Program(exits=True, runtime_s=(1.0, 1.0))
 _LONG_JOB: Final = Program(exits=True, runtime_s=(50.0, 50.0))
 _SLOW_TO_STOP: Final = Program(stop_time_s=(8.0, 8.0))
@@ -317,6 +319,41 @@ SCENARIOS: Final = {
             (30.0, "alpha", Action.ROLLING_RESTART, "shop:*"),
             (32.0, "alpha", Action.DRAIN, "gamma"),
         ),
+    ),
+    "application-rests-after-it-has-tried-each-host": Scenario(
+        hosts=2,
+        rules={"shop:web": replace(_SIDE, required=True), "shop:store": _SIDE},
+        colocated=("shop",),
+        faults=(
+            Fault(30.0, "cannot start", ("shop:web", "alpha"), NEVER),
+            Fault(30.0, "cannot start", ("shop:web", "beta"), 90.0),
+        ),
+    ),
+    "side-program-fails-a-while-after-a-failover": Scenario(
+        rules={"shop:web": _SIDE, "shop:worker": _SIDE},
+        colocated=("shop",),
+        faults=(
+            Fault(30.0, "lose power", ("alpha",), 20.0),
+            Fault(120.0, "cannot start", ("shop:worker", "beta"), NEVER),
+        ),
+    ),
+    "application-leaves-a-host-on-which-no-service-works": Scenario(
+        rules={"shop:web": _SIDE, "shop:assets": _SIDE},
+        programs={"shop:assets": replace(_JOB, kind=ProgramKind.ONE_SHOT)},
+        colocated=("shop",),
+        faults=(Fault(30.0, "cannot start", ("shop:web", "alpha"), NEVER),),
+    ),
+    "program-that-fails-everywhere-does-not-prolong-a-move": Scenario(
+        rules={"shop:dashboard": _SIDE, "shop:web": _SIDE},
+        programs={"shop:dashboard": Program(start_failures=1.0)},
+        colocated=("shop",),
+        faults=(Fault(0.0, "cannot start", ("shop:web", "alpha"), NEVER),),
+    ),
+    "stopped-required-program-keeps-its-application-on-a-sick-host": Scenario(
+        rules=dict.fromkeys(("shop:web", "shop:store"), replace(_SIDE, required=True)),
+        colocated=("shop",),
+        commands=((30.0, "alpha", Action.STOP, "shop:store"),),
+        faults=(Fault(35.0, "cannot start", ("shop:web", "alpha"), NEVER),),
     ),
     "new-rules-do-not-act-on-an-old-failure": Scenario(
         rules={"shop:db": _pinned("gamma"), "shop:web": _service("beta")},

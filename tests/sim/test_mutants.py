@@ -10,6 +10,7 @@ import pytest
 
 from supvisors.core import Core
 from supvisors.core.protocol.records import NO_CAUSE
+from supvisors.core.reconciler import moves
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
 from supvisors.runtime import run_tracker
@@ -325,8 +326,8 @@ def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(nam
     assert failure in run_world(scenario.world(core)).failures
 
 
-#: Broken plugins: the failure, the scenario, and the attribute that is replaced, with its value.
-PLUGIN_MUTANTS: Final = {
+#: The failure, the scenario, and the attribute that is replaced, with its value.
+PATCHES: Final = {
     "has-no-limit-of-health-restarts": (
         "health/restart-limit",
         ALWAYS_HANGS,
@@ -337,6 +338,16 @@ PLUGIN_MUTANTS: Final = {
         replace(ALWAYS_HANGS, commands=((47.0, "alpha", Action.STOP, "shop:db"),)),
         (run_tracker.RunTracker, "stop_by_command", mutants.stop_unless_restarting),
     ),
+    "does-not-pause-between-passes": (
+        "no-harm/repeated",
+        SCENARIOS["application-rests-after-it-has-tried-each-host"],
+        (moves, "PASS_PAUSE_S", 5),
+    ),
+    "distrusts-a-standby-for-too-long": (
+        "no-harm/interrupted",
+        SCENARIOS["side-program-fails-a-while-after-a-failover"],
+        (moves, "TRIAL_S", 500),
+    ),
     "never-gives-up-a-sick-host": (
         "availability/down",
         SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
@@ -345,11 +356,11 @@ PLUGIN_MUTANTS: Final = {
 }
 
 
-@pytest.mark.parametrize("name", PLUGIN_MUTANTS)
-def test_deliberately_broken_plugin_fails_a_scenario_that_the_real_plugin_passes(
+@pytest.mark.parametrize("name", PATCHES)
+def test_deliberately_patched_code_fails_a_scenario_that_the_real_code_passes(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    failure, scenario, (owner, attribute, value) = PLUGIN_MUTANTS[name]
+    failure, scenario, (owner, attribute, value) = PATCHES[name]
     assert run_world(scenario.world()).failures == {}
     monkeypatch.setattr(owner, attribute, value)
     assert failure in run_world(scenario.world()).failures
@@ -358,5 +369,5 @@ def test_deliberately_broken_plugin_fails_a_scenario_that_the_real_plugin_passes
 def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
     failures = [mutant.failure for mutant in MUTANTS.values()]
     failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
-    failures += [failure for failure, _, _ in PLUGIN_MUTANTS.values()]
+    failures += [failure for failure, _, _ in PATCHES.values()]
     assert {failure.partition("/")[0] for failure in failures} >= set(Property)
