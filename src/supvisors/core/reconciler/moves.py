@@ -212,8 +212,7 @@ class Moves:
         def is_tested(slot: Slot) -> bool:
             last = slot.assignment
             was_failing = last and (last.restart_attempts or has_failed_on_host(slot, last.run))
-            is_sought = record.failed_homes and slot.namespec == record.cause.subject
-            is_excused = was_failing and not is_sought and slot.namespec not in record.unproven
+            is_excused = was_failing and slot.namespec not in record.unproven
             return slot.rule.required or (slot.rule.infers_required and not is_excused)
 
         fallback = record.fallback if record.failed_homes else record.home
