@@ -91,7 +91,13 @@ def has_worked(cluster: Cluster, slot: Slot, since_s: float, until_s: float) -> 
 def _was_failing(cluster: Cluster, slot: Slot, moved_s: float) -> bool:
     """Return whether a program was known to fail before a move, and no new place was to blame."""
     runs = [run for run in slot.runs if run.start_s < moved_s]
-    failed = [r for r in runs if r.has_failed and cluster.reported_s(r, r.end_s) < moved_s]
+    failed = [
+        run
+        for run in runs
+        if run.ending is Ending.START_FAILED or (run.has_failed and run is not runs[-1])
+        if run.end_s < moved_s and not run.health_restarts
+        if not cluster.timeline.has_fault(run.host, run.end_s, min(moved_s, cluster.reported_s(run, run.end_s)))
+    ]
     if not failed or is_new_place(cluster, slot, failed[-1]):
         return False
     # An operator's start or an update may follow a repair.

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.domain.model import RunningFailureStrategy
-from tests.checker.causes import Causes, Kind
+from tests.checker.causes import Cause, Causes, Kind
 from tests.checker.failures import has_worked, is_new_place
 from tests.checker.history import Ending, Origin, Run, application_of
 from tests.checker.report import Property, Report, Violation
@@ -59,10 +59,7 @@ def _faults_behind(
     if run.ending is not Ending.STOPPED_BY_AGENT or not cluster.works(slot, run, at_s):
         return []
     members = cluster.members(slot.application)
-    # A failover that is long over explains no stop.
-    recent_s = at_s - cluster.deadlines.settle_s
-    found = causes.of_stop[run]
-    found = [c for c in found if c.kind is not Kind.ORDERED_FAILOVER or c.known_s > recent_s]
+    found = [cause for cause in causes.of_stop[run] if not _is_over(cluster, slot, run, cause)]
     sources = [cause.source for cause in found]
     failures = (failure for member in members for failure in causes.failures[member])
     if any(cause.kind is not Kind.APPLICATION_STRATEGY for cause in found) or any(
@@ -76,6 +73,16 @@ def _faults_behind(
         if each in sources or (each.has_failed and run.start_s <= each.end_s <= at_s)
         if other is not slot
     ]
+
+
+def _is_over(cluster: Cluster, slot: Slot, run: Run, cause: Cause) -> bool:
+    """Return whether a cause is a failover that has started a run, and so cannot also stop it."""
+    return (
+        cause.kind is Kind.ORDERED_FAILOVER
+        and cause.at_s < run.start_s
+        and not cluster.is_manual(slot, run)
+        and not cluster.timeline.is_disturbed(run.host, run.start_s, run.stopping_s)
+    )
 
 
 def _is_fresh_start(cluster: Cluster, slot: Slot, since_s: float, until_s: float) -> bool:

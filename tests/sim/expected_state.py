@@ -280,11 +280,12 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
             rule = workload.rules.process(each.application_name, each.process_name)
             failing[each.namespec] = rule.required
     desired = agent.core._orchestrator.desired
+    spare = {n for n in whys if desired.of_slot(n).is_surplus}
+    spare |= {n for n, why in whys.items() if why and _is_absent(why) and is_omitted(history, n)}
     counted = [
         _counted(status, done)
         for status in statuses
-        if status.addresses
-        or not desired.of_slot(f"{status.application_name}:{status.process_name}").is_surplus
+        if f"{status.application_name}:{status.process_name}" not in spare
     ]
     truth = [
         _failing(
@@ -331,6 +332,10 @@ def _health_of(tap: Tap) -> list[HealthStatus]:
 
 def _is_shown_done(why: ProcessExplanation) -> bool:
     return any(slot.reason == Reason.COMPLETED for slot in why.slots)
+
+
+def _is_absent(why: ProcessExplanation) -> bool:
+    return any(slot.state is State.ABSENT and not slot.replica for slot in why.slots)
 
 
 def _is_done_replica(agent: Agent, history: History, namespec: str, host: str) -> bool:
