@@ -356,10 +356,12 @@ class Causes:
                 yield Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(run.end_s))
 
     def _new_homes(self, slot: Slot) -> Iterator[Cause]:
-        """Yield an event for each time that a colocated job is repeated in another home."""
+        """Yield an event for each time that a colocated job is repeated after a change of home."""
         cluster = self._cluster
+        runs = [run for member in cluster.members(slot.application) for run in member.runs]
         for before, run in pairwise(slot.runs if slot.runs_once else ()):
-            is_new = cluster.place(slot, before.host) != cluster.place(slot, run.host)
+            hosts = (each.host for each in runs if before.end_s < each.start_s <= run.start_s)
+            is_new = any(cluster.place(slot, h) != cluster.place(slot, before.host) for h in hosts)
             if is_new and cluster.is_colocated(slot) and before.ending is Ending.COMPLETED:
                 yield Cause(Kind.ORDERED_FAILOVER, before.end_s, run.start_s)
 
@@ -438,9 +440,10 @@ class Causes:
     def _is_ending(self, command: Command, host: str, at_s: float) -> bool:
         """Return whether a command ends the cluster, and has yet to end a host's supervisord."""
         since_s = command.issued_s
+        slow_s = (run.end_s for run in self._cluster.history.slow_stops(at_s))
         return (
             command.action is Action.END_CLUSTER
-            and since_s <= at_s <= since_s + self._cluster.deadlines.settle_s
+            and since_s <= at_s <= max([since_s, *slow_s]) + self._cluster.deadlines.settle_s
             and any(
                 each.host == host and each.start_s <= since_s and at_s <= each.end_s
                 for each in self._cluster.history.installations

@@ -7,7 +7,7 @@ from typing import Final
 
 from supvisors.domain.model import StartingFailureStrategy
 from tests.checker.causes import ORDERED, Cause, Causes, Kind
-from tests.checker.failures import HOST_ENDINGS, must_restart
+from tests.checker.failures import HOST_ENDINGS, may_restart, must_restart
 from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run, application_of
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.safety import PAUSE_TOLERANCE, agent_starts, partition
@@ -283,6 +283,11 @@ def _was_last(cluster: Cluster, causes: Causes, slot: Slot, lost: Run, replaceme
     is_known = cluster.reported_s(lost, slot.ready_s(lost)) <= since_s
     if lost.ending not in HOST_ENDINGS or down_s == NEVER or not is_known:
         return False
+    for member in cluster.members(slot.application):
+        last = member.last_ended(replacement.start_s)
+        is_crashed = last and last.ending is Ending.CRASHED and last.host != lost.host
+        if is_crashed and may_restart(cluster, member, since_s):
+            return False  # a program that is about to restart on its host counts as alive
     return all(
         run.start_s >= replacement.start_s - cluster.deadlines.message_s
         or (run.start_s > down_s and _is_repair(causes.of_start.get(run, []), since_s))
