@@ -32,7 +32,7 @@ from tests.checker.failures import (
     rules_changes_s,
     updates_s,
 )
-from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run
+from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run, application_of
 from tests.checker.report import Exemption
 from tests.checker.slots import RESTART_ACTIONS, Cluster, Slot
 
@@ -309,11 +309,10 @@ class Causes:
         late = self._late_arrivals[slot.application]
         for failure in [*failures, *self._departures[slot.application], *late]:
             if failure.slot is not slot or failure in late:
-                pause_s = failure.slot.longest_pause_s(failure.at_s)
-                lasting_s = max(pause_s + 1.0, self._cluster.deadlines.recovery_s)
-                known_s = self._calm_after(failure.at_s, lasting_s=lasting_s)
+                known_s = self._acted_s(failure)
                 cause = Cause(Kind.APPLICATION_STRATEGY, failure.at_s, known_s, failure.run)
                 yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
+        yield from self._delayed_moves(slot)
         for failure in self.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
             cause = self._cause(Kind.ORDERED_FAILOVER, cleared_s(self._cluster, failure), None)
             yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
@@ -323,6 +322,26 @@ class Causes:
                 at_s = cleared_s(self._cluster, Failure(other, run, run.end_s, is_loss=False))
                 cause = self._cause(Kind.ORDERED_FAILOVER, at_s, None)
                 yield _for_slot(replace(cause, after=frozenset({Ending.COMPLETED})), slot)
+
+    def _acted_s(self, failure: Failure) -> float:
+        """Return by when the master has begun to restart or move an application for a failure."""
+        pause_s = failure.slot.longest_pause_s(failure.at_s)
+        lasting_s = max(pause_s + 1.0, self._cluster.deadlines.recovery_s)
+        return self._calm_after(failure.at_s, lasting_s=lasting_s)
+
+    def _delayed_moves(self, slot: Slot) -> Iterator[Cause]:
+        """Yield a cause for each move that continues after a slow stop, which is its source.
+
+        Programs are retried in place until then, so the move also ends runs that began later.
+        """
+        failures = self._departures[slot.application] + self._late_arrivals[slot.application]
+        for slow in self._cluster.history.slow_stops(self._cluster.now_s):
+            if application_of(slow.program) == slot.application and any(
+                each.at_s <= slow.end_s and slow.stopping_s <= self._acted_s(each)
+                for each in failures
+            ):
+                cause = self._cause(Kind.APPLICATION_STRATEGY, slow.end_s, slow)
+                yield _for_slot(replace(cause, restarts=True), slot)
 
     def _failovers(self, application: str) -> Iterator[Cause]:
         """Yield a cause for each event that may leave an application without a live process."""

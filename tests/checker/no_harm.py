@@ -61,6 +61,8 @@ def _faults_behind(
     members = cluster.members(slot.application)
     found = [cause for cause in causes.of_stop[run] if not _is_over(cluster, slot, run, cause)]
     sources = [cause.source for cause in found]
+    if any(slow in sources for slow in cluster.history.slow_stops(at_s) if slow.end_s <= at_s):
+        return []  # the move began with that stop, which is checked instead
     failures = (failure for member in members for failure in causes.failures[member])
     if any(cause.kind is not Kind.APPLICATION_STRATEGY for cause in found) or any(
         failure.run in sources and failure.strategy in _INTERRUPTING for failure in failures
