@@ -15,6 +15,7 @@ from supvisors.core import Core, PeerLimits
 from supvisors.domain.model import (
     ApplicationRule,
     Distribution,
+    Failover,
     ProcessRule,
     RunningFailureStrategy,
 )
@@ -81,6 +82,8 @@ class Scenario:
     def _application_rule(self, name: str) -> ApplicationRule:
         rule = ApplicationRule(self.sequences.get(name, int(name not in self.manual)))
         if name in self.colocated:
+            if any(r.has_failover for n, r in self.rules.items() if application_of(n) == name):
+                rule = replace(rule, failover=Failover.TOGETHER)
             return replace(rule, distribution=Distribution.SINGLE_INSTANCE)
         return rule
 
@@ -354,6 +357,13 @@ SCENARIOS: Final = {
         colocated=("shop",),
         commands=((30.0, "alpha", Action.STOP, "shop:store"),),
         faults=(Fault(35.0, "cannot start", ("shop:web", "alpha"), NEVER),),
+    ),
+    "omitted-program-is-not-fatal-while-the-agent-of-its-home-is-down": Scenario(
+        rules={"shop:web": _SIDE, "shop:cron": _SIDE},
+        programs={"shop:cron": Program(missing_on=("beta", "gamma"))},
+        colocated=("shop",),
+        commands=((10.0, "alpha", Action.DRAIN, "alpha"),),
+        faults=(Fault(40.0, "restart agent", ("beta",), 8.0),),
     ),
     "new-rules-do-not-act-on-an-old-failure": Scenario(
         rules={"shop:db": _pinned("gamma"), "shop:web": _service("beta")},

@@ -134,7 +134,8 @@ class Unit:
 
     def _at(self, place: str) -> list[Slot]:
         hosts = self._hosts_at(place)
-        omitted = self._omitted(hosts)
+        is_known = place in self._places() or any(map(self._cluster.is_reporting, hosts))
+        omitted = self._omitted(hosts) if is_known else ()
         return [replace(s, home=hosts, is_omitted=s.namespec in omitted) for s in self._slots]
 
     def in_layout(self, layout: _Layout) -> list[Slot]:

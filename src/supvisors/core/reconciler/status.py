@@ -362,7 +362,7 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
 
 def _due_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
     """Return the status of a program that needs a new run, which depends on the hosts that fit."""
-    if slot.is_omitted and slot.home and cluster.is_reporting(slot.home[0]):
+    if slot.is_omitted and slot.home:
         return Status(State.ABSENT, Reason.PROGRAM_REMOVED, slot.home[0])
     attempt = next_attempt(cluster, application, slot)
     if _restarts_application(cluster, application, slot, attempt):
