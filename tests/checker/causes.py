@@ -32,7 +32,16 @@ from tests.checker.failures import (
     rules_changes_s,
     updates_s,
 )
-from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run, application_of
+from tests.checker.history import (
+    NEVER,
+    Action,
+    Command,
+    Ending,
+    FaultKind,
+    Origin,
+    Run,
+    application_of,
+)
 from tests.checker.report import Exemption
 from tests.checker.slots import RESTART_ACTIONS, Cluster, Slot
 
@@ -218,9 +227,7 @@ class Causes:
         cause = self._cause(Kind.APPLICATION_COMMAND, command.issued_s, command)
         cause = replace(cause, restarts=command.action is Action.RESTART_APPLICATION)
         if slot.rule.start_sequence > 0:
-            is_done = (
-                not cause.restarts and slot.runs_once and self._is_in_service(slot, cause)
-            )
+            is_done = not cause.restarts and slot.runs_once and self._is_in_service(slot, cause)
             return replace(cause, after=_ANY - {Ending.COMPLETED}) if is_done else cause
         if cause.restarts and self._cluster.possibly_alive(slot, command):
             return replace(cause, after=_HAS_RUN)  # it may complete before it is stopped

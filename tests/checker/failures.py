@@ -96,7 +96,9 @@ def _was_failing(cluster: Cluster, slot: Slot, moved_s: float) -> bool:
         for run in runs
         if run.ending is Ending.START_FAILED or (run.has_failed and run is not runs[-1])
         if run.end_s < moved_s and not run.health_restarts
-        if not cluster.timeline.has_fault(run.host, run.end_s, min(moved_s, cluster.reported_s(run, run.end_s)))
+        if not cluster.timeline.has_fault(
+            run.host, run.end_s, min(moved_s, cluster.reported_s(run, run.end_s))
+        )
     ]
     if not failed or is_new_place(cluster, slot, failed[-1]):
         return False

@@ -9,10 +9,11 @@ from typing import Final
 
 import pytest
 
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
-from tests.checker.history import Ending
+from supvisors.domain.model import ApplicationRule, Failover, ProcessRule, RunningFailureStrategy
+from tests.checker.history import NEVER, Ending, application_of
 from tests.sim import faults
-from tests.sim.baseline import TEST_SEEDS
+from tests.sim.baseline import GROUP_SEEDS, TEST_SEEDS
+from tests.sim.groups import GROUP
 from tests.sim.runs import WORLDS, run_world
 from tests.sim.workload import Program, Workload, random_workload
 from tests.sim.world import World
@@ -94,6 +95,23 @@ def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
         for world in worlds
         for first, second in combinations(world.plan.faults, 2)
     )
+
+
+@pytest.mark.parametrize("failover", [Failover.TOGETHER, Failover.SPREAD])
+def test_seeds_of_the_test_suite_run_a_group_with_all_four_difficulties(failover: Failover) -> None:
+    worlds = map(World, GROUP_SEEDS)
+    world = next(w for w in worlds if w.workload.application_rules[GROUP].failover is failover)
+    run_world(world)
+    runs = [run for run in world.history.runs if application_of(run.program) == GROUP]
+    failed = {run.host for run in runs if run.program == "blog:dashboard" and run.has_failed}
+    definitions = {
+        frozenset(name for group, name in world.hosts[run.host].known_keys if group == GROUP)
+        for run in runs
+    }
+    assert len(failed) > 1, "a side program fails wherever it starts"
+    assert any(run.stopping_s + 60 < run.end_s < NEVER for run in runs), "a stop is slow"
+    assert any(run.ending is Ending.COMPLETED for run in runs), "a one-shot program completes"
+    assert len(definitions) > 1, "it runs on hosts that define it differently"
 
 
 def test_members_relay_commands_and_jobs_complete() -> None:

@@ -630,7 +630,9 @@ class World:
     def _await_agents(self) -> None:
         """Run until a cluster restart or shutdown is over, because fences are lifted at agents."""
         began_s = self.scheduler.now_s
-        while self.scheduler.now_s < max(began_s, self._slow_stop_s()) + DEADLINES.settle_s and not all(
+        while self.scheduler.now_s < max(
+            began_s, self._slow_stop_s()
+        ) + DEADLINES.settle_s and not all(
             (agent := self.hosts[name].agent) is not None
             and agent.connected
             and agent.view.supvisors.state not in ENDING
