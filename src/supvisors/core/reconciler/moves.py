@@ -24,7 +24,12 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.observe import is_final, is_stopped_by_operator, is_superseded
+from supvisors.core.reconciler.observe import (
+    is_final,
+    is_stopped_by_operator,
+    is_superseded,
+    observe,
+)
 from supvisors.core.reconciler.placement import place
 from supvisors.core.reconciler.status import (
     BACK_OFF_S,
@@ -210,7 +215,7 @@ class Moves:
             return record
 
         def is_tested(slot: Slot) -> bool:
-            last = slot.assignment
+            last = observe(self._cluster, self._application, slot).assignment
             was_failing = last and (last.restart_attempts or has_failed_on_host(slot, last.run))
             is_excused = was_failing and slot.namespec not in record.unproven
             return slot.rule.required or (slot.rule.infers_required and not is_excused)
