@@ -104,6 +104,13 @@ def references(core: Core) -> int:
     return count
 
 
+def test_warning_lasts_even_if_the_table_arrives_before_the_event_of_a_failure() -> None:
+    cluster = Cluster(TOGETHER)
+    cluster.shown(300)
+    while cluster.scheduler.step(900):
+        assert all(agent.view.warnings for agent in cluster.agents)
+
+
 @pytest.mark.slow
 @pytest.mark.timeout(HOUR_S)
 @pytest.mark.parametrize(

@@ -601,7 +601,10 @@ def _is_suspect(process: Process, applications: Mapping[str, ApplicationStatus])
 
 def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
     """Return whether the only processes of a program are attempts after repeated failures."""
-    return {each.status.reason for each in outcomes if each.slot.live_runs} == {Reason.RETRYING}
+    if live := {each.status.reason for each in outcomes if each.slot.live_runs}:
+        return live == {Reason.RETRYING}
+    # The master's record of a failed attempt can arrive before the event of its host.
+    return any(each.status.reason is Reason.BACK_OFF for each in outcomes)
 
 
 def _keeps_failing(slot: Slot) -> Notice:
