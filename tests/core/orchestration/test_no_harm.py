@@ -259,6 +259,14 @@ def test_side_program_that_fails_on_all_standbys_causes_only_one_pass() -> None:
     assert shop.path("web") == ["beta", "gamma", "delta"]
 
 
+def test_side_program_on_trial_does_not_cost_a_program_that_the_next_host_lacks() -> None:
+    shop = Shop("web redis worker", only={"redis": ["beta", "gamma"]}).started()
+    shop.breaks("worker", "gamma")
+    shop.lose("beta")
+    shop.run_for(10)
+    assert shop.where("shop:redis") == ("gamma",)
+
+
 def test_slow_program_is_left_to_finish_its_start_once_all_hosts_are_tried() -> None:
     shop = Shop("web", '<program name="web"><readiness tcp="80"/></program>').started()
     shop.answers["shop:web"] = (S.STARTING,)

@@ -11,7 +11,7 @@ from itertools import groupby
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.protocol.records import Cause, CauseKind
+from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, CauseKind
 from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
@@ -26,7 +26,7 @@ from supvisors.core.reconciler.model import (
 )
 from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, obstacle
-from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES, RESTART_INTERVAL_S
+from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.status import START_TIMEOUT_S
 from supvisors.domain.model import (
     BY_AUTOSTART,

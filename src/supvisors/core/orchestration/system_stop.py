@@ -16,8 +16,7 @@ from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.orchestration.explain import describe_in_detail
 from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
-from supvisors.core.protocol.records import Cause, ClusterRecord
-from supvisors.core.reconciler.rounds import RESTART_INTERVAL_S
+from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, ClusterRecord
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address

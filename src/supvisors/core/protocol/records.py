@@ -440,6 +440,10 @@ class HostRecord:
         return "host", "", self.address
 
 
+#: The minimum time between two restarts of the cluster by the strategy RESTART.
+RESTART_INTERVAL_S: Final = 600
+
+
 @immutable
 class ClusterRecord:
     """The cluster-wide record of the table: its creation time and its number of cold starts.

@@ -35,17 +35,16 @@ AUTOMATIC_STARTS: Final = frozenset(
 DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
 
 
-def held_at_gate(
+def apply_start_gate(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> Iterator[Outcome]:
-    """Yield a new outcome for each program that cannot start yet because of other programs."""
+    """Yield each outcome, with a new status if other programs hold back its start."""
     gate = _Gate(application, outcomes)
     for outcome in sorted(outcomes, key=lambda each: each.slot.start_order):
         status = gate.holds(outcome) or _awaiting_retry(cluster, application, outcome)
-        held = status and replace(outcome, status=status)
-        gate.add(held or outcome)
-        if held:
-            yield held
+        result = replace(outcome, status=status) if status else outcome
+        gate.add(result)
+        yield result
 
 
 class _Gate:
@@ -171,8 +170,8 @@ def _is_due_to_round(application: Application, slot: Slot) -> bool:
 
 
 def _is_in_service(outcome: Outcome) -> bool:
-    run = outcome.slot.run
-    if run is None or not run.is_active or run.cause.kind is CauseKind.AUTOSTART:
+    run = outcome.slot.active_run
+    if run is None or run.cause.kind is CauseKind.AUTOSTART:
         return False
     return outcome.status.state is State.READY and outcome.slot.rule.start_sequence > 0
 

@@ -152,7 +152,9 @@ class Moves:
         for each in options:
             moved = replace(self._application, record=replace(each, round=record.round + 1))
             layout = Unit(self._cluster, moved, self._slots).choose(starts)
-            target = self._unit.place_of(layout.get(name, run.address))
+            if name not in layout or (not is_vital and starts.keys() - layout.keys()):
+                continue  # that home would omit the failed program, or a healthy one
+            target = self._unit.place_of(layout[name])
             if target not in each.failed_homes or (is_vital and home != target == each.fallback):
                 return each
         return None

@@ -4,8 +4,7 @@ The result depends on the input alone. A new master therefore continues whatever
 had begun, and any director can explain it. Commands are derived from the assignments on every
 call, so the response to a command decides nothing.
 
-A slot is a single-instance program, or one replica of a program. A round is a restart of the whole
-application that the master begins by itself.
+A slot is a single-instance program, or one replica of a program.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from typing import Final
 from supvisors.core.protocol.records import Assignment, Cause, CauseKind, Key, RunRecord
 from supvisors.core.reconciler import rounds
 from supvisors.core.reconciler.apart import Occupancy, first_apart
-from supvisors.core.reconciler.gate import DOWN_FOR_NOW, held_at_gate, is_outdated_and_late
+from supvisors.core.reconciler.gate import DOWN_FOR_NOW, apply_start_gate, is_outdated_and_late
 from supvisors.core.reconciler.homes import Unit
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
@@ -196,7 +195,7 @@ class _Plan:
 
     def _apply_gate(self) -> None:
         self.put(*_halted(self._cluster, self.outcomes))
-        self.put(*held_at_gate(self._cluster, self.application, self.outcomes))
+        self.put(*apply_start_gate(self._cluster, self.application, self.outcomes))
 
     def pause_rolling_restarts(self) -> None:
         """Pause a rolling restart while a program that it has stopped is down, or has no host."""

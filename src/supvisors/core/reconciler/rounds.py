@@ -28,8 +28,6 @@ from supvisors.domain.runs import Phase
 
 #: The failure strategies by which one crash ends the whole cluster.
 CLUSTER_STRATEGIES: Final = (RunningFailureStrategy.SHUTDOWN, RunningFailureStrategy.RESTART)
-#: The minimum time between two restarts of the cluster by the strategy RESTART.
-RESTART_INTERVAL_S: Final = 600
 
 _MEANT_TO_BE_DOWN: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}

@@ -93,7 +93,7 @@ def status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> St
         return Status(State.STOPPED, Reason.NOT_REQUESTED)
     if run is not None and run.is_active:
         return _active_status(cluster, application, slot, run)
-    if run is not None and _is_complete(application, slot, run):
+    if run is not None and slot.completed_run and _is_complete(application, slot, run):
         return Status(State.READY, Reason.COMPLETED, run.address, run.cause)
     if run is not None and slot.live_runs:
         restart = restart_cause(application, slot, run)
@@ -277,9 +277,7 @@ def drain_of(cluster: Cluster, run: RunRecord) -> Cause | None:
 
 
 def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
-    """Return whether a program has exited successfully, and no new start has been requested."""
-    if run.phase is not Phase.COMPLETED:
-        return False
+    """Return whether a completed run still satisfies its program, because no new start is due."""
     if slot.rule.start_sequence <= 0:
         return is_final(slot, run)
     # A job is repeated only by a restart, or by a manual start whose run may have been lost.
