@@ -344,7 +344,8 @@ def _adopt(
         run = max(candidates, key=lambda each: each.generation)
         if run.generation > assigned.generation:
             assignment = _without_failures(assignment)
-        run = replace(run, is_replaced=False, replaced_after_ms=0)
+        is_retry = run.is_retry or (assignment.run.is_retry and not assigned.has_started)
+        run = replace(run, is_replaced=False, replaced_after_ms=0, is_retry=is_retry)
         return replace(assignment, run=run, failed_hosts=(), halted_at=0)
     return assignment if assigned is assignment.run else replace(assignment, run=assigned)
 
