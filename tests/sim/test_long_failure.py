@@ -147,6 +147,8 @@ def test_service_that_never_starts_causes_one_report_and_no_growth_and_can_be_st
     next(_ for _ in cluster.steps(HOUR_S) if runs[-1].end_s + 2 < cluster.scheduler.now_s)
     count = len(runs)
     cluster.operators.issue(HOSTS[1], Action.STOP, WEB, waits=False)
+    if REQUIRED in elements:  # otherwise the running rest of the application would be Down
+        cluster.operators.issue(HOSTS[1], Action.STOP, "shop:db", waits=False)
     cluster.shown(HOUR_S)
     assert len(runs) == count
     assert not any(agent.view.warnings for agent in cluster.agents)
