@@ -51,7 +51,7 @@ def must_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
 def is_new_place(cluster: Cluster, slot: Slot, run: Run) -> bool:
     """Return whether a run's fault may be that of a place to which its application has just moved.
 
-    An explicit `required = false` says that the application does without the program anywhere.
+    An explicit `required = false` means that the application does without the program anywhere.
     """
     at_s = min(slot.overdue_s(run), run.end_s)
     arrived_s = _arrival_s(cluster, slot, run.host, at_s)
