@@ -249,6 +249,20 @@ def test_program_that_was_failing_before_a_failover_does_not_prolong_it() -> Non
     assert shop.path("web") == ["beta", "gamma"]
 
 
+def test_failover_does_not_cut_the_back_off_of_a_crashing_side_program_short() -> None:
+    shop = Shop("web worker").started()
+    while len(shop.path("worker")) < 8:
+        if shop.where("shop:worker"):
+            shop.report_states("shop:worker", "beta", S.EXITED, expected=False)
+        shop.run_for(1)
+    shop.report_states("shop:worker", "beta", S.EXITED, expected=False)
+    shop.lose("beta")
+    shop.run_for(5)
+    assert (shop.where("shop:web"), shop.where("shop:worker")) == (("gamma",), ())
+    shop.run_for(20)
+    assert shop.where("shop:worker") == ("gamma",)
+
+
 def test_side_program_that_fails_on_all_standbys_causes_only_one_pass() -> None:
     shop = Shop("web worker").started()
     shop.breaks("worker", "gamma", "delta")

@@ -310,6 +310,10 @@ class RunRecord:
         """Whether the run is pending, starting or running, and no stop has been requested."""
         return self.phase in ACTIVE_PHASES and self.stop_requested is None
 
+    def is_stopped_for(self, kind: CauseKind) -> bool:
+        """Return whether the master has requested its stop for this kind of cause."""
+        return self.stop_requested is not None and self.stop_requested.kind is kind
+
 
 def slot_key(namespec: str, replica: str = "") -> Key:
     """Return the assignment table's key for a program, or for its replica on one host."""

@@ -231,11 +231,9 @@ def _may_repeat(application: Application, outcomes: Sequence[Outcome]) -> bool:
         run.phase is not Phase.COMPLETED
         and not run.is_alive
         and not outcome.slot.desired.is_unwanted
-        and (_is_stopped_with_cluster(run) or outcome.own_status.state not in _MEANT_TO_BE_DOWN)
+        and (
+            run.is_stopped_for(CauseKind.CLUSTER_END)
+            or outcome.own_status.state not in _MEANT_TO_BE_DOWN
+        )
         for outcome, run in runs
     )
-
-
-def _is_stopped_with_cluster(run: RunRecord) -> bool:
-    cause = run.stop_requested
-    return cause is not None and cause.kind is CauseKind.CLUSTER_END

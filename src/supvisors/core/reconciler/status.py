@@ -98,10 +98,8 @@ def status_of_runs(cluster: Cluster, application: Application, slot: Slot) -> St
     if run is not None and slot.live_runs:
         restart = restart_cause(application, slot, run)
         # A rolling restart that overrides an ordered one does not release the stops that wait.
-        is_ordered = (restart is not None and not restart.at_a_time) or (
-            run.stop_requested is not None
-            and run.stop_requested.kind is CauseKind.RESTART_APPLICATION
-        )
+        is_ordered = restart is not None and not restart.at_a_time
+        is_ordered = is_ordered or run.is_stopped_for(CauseKind.RESTART_APPLICATION)
         state = State.STOPPING if is_ordered else State.RELOCATING
         return _until_overdue(cluster, slot, state, run.stop_requested or restart or NO_CAUSE)
     return _down_status(cluster, application, slot)
@@ -523,6 +521,7 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     ):
         return Attempt(cause, place(cluster, application, slot, cause))
 
+    record = application.record
     failed_hosts = hosts_to_avoid(slot, cause)
     is_given_up = bool(failed_hosts and cause.at_a_time) and not run.is_retry
     host = None if is_given_up else place(cluster, application, slot, cause, failed_hosts)
@@ -542,15 +541,16 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         if not _has_crashed(run):
             is_counted = True
             # There is always a pause, so that a waiting command sees the failure.
-            shortest_s = max(BACK_OFF_S[1], min(application.record.pause_s, BACK_OFF_S[-1]))
+            shortest_s = max(BACK_OFF_S[1], min(record.pause_s, BACK_OFF_S[-1]))
 
     attempts = assignment.restart_attempts + is_counted
     # While its application restarts for another reason, the later programs wait for this one.
-    is_alone = run.round >= application.record.retry_round
+    is_alone = run.round >= record.retry_round
     pause_s = _back_off_s(slot, attempts) if is_counted and is_alone else 0.0
     pause_s = max(pause_s, shortest_s)
+    # A move for a failure has its own pauses, and another one would prolong the outage.
+    has_left_home = run.round < record.round and record.cause.kind is CauseKind.HOME_FAILED
     is_still_failing = run.is_retry and run.cause == cause and not slot.is_ready(run)
-    unhealthy_hosts = assignment.unhealthy_hosts
     has_exited = _has_crashed(run) or run.phase is Phase.RESTART_DUE
     is_continued = host == run.address and has_exited and run.failures < HOST_FAILURES_MAX
     failures = run.failures if is_continued else 0
@@ -559,14 +559,13 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         host,
         failed_hosts,
         attempts,
-        unhealthy_hosts,
+        assignment.unhealthy_hosts,
         is_counted,
         is_given_up,
-        # After a move, a pause would prolong the outage of the programs that start later.
-        0.0 if slot.home and run.round < application.record.round else pause_s,
+        0.0 if has_left_home else pause_s,
         is_retry=pause_s > 0 or is_still_failing,
         # The maximum makes the host leave an UNHEALTHY process alone.
-        failures=HOST_FAILURES_MAX if host in unhealthy_hosts else failures,
+        failures=HOST_FAILURES_MAX if host in assignment.unhealthy_hosts else failures,
     )
 
 
@@ -621,7 +620,7 @@ def _is_scaled_up(slot: Slot) -> bool:
         return False
     if run is None or run.generation < desired.generation:
         return True
-    return run.stop_requested is not None and run.stop_requested.kind is CauseKind.SCALE
+    return run.is_stopped_for(CauseKind.SCALE)
 
 
 def _end_cause(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:
