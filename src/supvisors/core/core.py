@@ -107,7 +107,7 @@ from supvisors.core.view import (
     SlotStatus,
     Statuses,
 )
-from supvisors.domain.model import AddressStatus, Topology
+from supvisors.domain.model import AGENT_GROUP, AddressStatus, ProcessState, Topology
 from supvisors.domain.runs import Run
 
 #: Time between two publications of the unchanged status of an address.
@@ -614,15 +614,17 @@ class Core:
             self._publish_addresses(now)
 
     def _has_shut_down(self) -> bool:
-        """Return whether supervisord is shutting down, and has stopped all managed programs.
+        """Return whether supervisord is shutting down, and has stopped its programs.
 
-        Supervisord stops the agent last. An agent that exits earlier, for example to change its
-        role, must not let the master replace programs that are still stopping.
+        An agent that exits before its turn, for example to change its role, must not announce the
+        end of programs that are still stopping. Once it is the agent's turn, only unmanaged
+        programs such as event listeners may be left.
         """
         local = self._local
-        return self._tap.leaving == "shutdown" and not any(
-            each.managed and each.is_alive_at(local) for each in self._processes.known_to(local)
-        )
+        alive = [each for each in self._processes.known_to(local) if each.is_alive_at(local)]
+        own = (each.infos[local].state for each in alive if each.group == AGENT_GROUP)
+        is_last = ProcessState.STOPPING in own and not any(each.managed for each in alive)
+        return self._tap.leaving == "shutdown" and (is_last or not alive)
 
     def _leave(self, now: float, with_supervisord: bool) -> None:
         self._left = True

@@ -96,6 +96,9 @@ PID_STATES: Final = frozenset({ProcessState.RUNNING, ProcessState.STOPPING})
 #: The health states that count as a failure of the application, and that operators are warned of.
 FAILED_HEALTH: Final = frozenset({HealthState.LATE, HealthState.UNHEALTHY})
 
+#: The Supervisor group of the agent's own program.
+AGENT_GROUP: Final = "supvisors"
+
 #: Maximum length of a process's cause, reason or error, in characters. Longer texts are truncated.
 TEXT_LENGTH_MAX: Final = 1_000
 

@@ -195,6 +195,15 @@ def test_exiting_agent_announces_a_shutdown_only_after_the_programs_have_stopped
     assert of(SendHeartbeat, cluster.handle_input(AgentLeaving()))[-1].heartbeat.leaving == leaving
 
 
+def test_exiting_agent_announces_no_shutdown_while_an_unmanaged_program_is_stopping() -> None:
+    cluster = ManagedCluster({}, plain=["yard:gate", "supvisors:supvisors"])
+    for name in ("yard:gate", "supvisors:supvisors"):
+        cluster.report_states(name, "alpha", S.STARTING, S.RUNNING)
+    cluster.handle_input(cluster.taps["alpha"].leaving("shutdown"))
+    cluster.report_states("yard:gate", "alpha", S.STOPPING)
+    assert of(SendHeartbeat, cluster.handle_input(AgentLeaving()))[-1].heartbeat.leaving == "agent"
+
+
 def test_program_with_an_unmet_requirement_waits_when_an_earlier_application_starts() -> None:
     cluster = ManagedCluster(
         {

@@ -24,7 +24,13 @@ from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER
-from supvisors.domain.model import CheckKind, Distribution, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import (
+    AGENT_GROUP,
+    CheckKind,
+    Distribution,
+    ProcessRule,
+    RunningFailureStrategy,
+)
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     Instruction,
@@ -35,8 +41,6 @@ from supvisors.domain.runs import (
     RunCommand,
 )
 
-#: The group of the agent's own program, without which nothing could end a stop again.
-AGENT_GROUP: Final = "supvisors"
 #: The least time between the response to a stop command and its repetition.
 RETRY_S: Final = 1.0
 #: At most this many stop commands wait for the plugin's response.
@@ -174,7 +178,7 @@ class HostInstructions:
 
     def _update(self, name: str) -> None:
         group, is_program, _ = name.partition(":")
-        if group == AGENT_GROUP:
+        if group == AGENT_GROUP:  # without the agent, nothing could end a stop again
             return
         known = self._known.setdefault(group, set())
         if not is_program:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.domain.model import PRESENT_STATES, ProcessInfo, ProcessState
+from supvisors.domain.model import AGENT_GROUP, PRESENT_STATES, ProcessInfo, ProcessState
 
 #: This many consecutive crashes are a crash loop.
 LOOP_CRASHES: Final = 3
@@ -20,7 +20,7 @@ SHORT_RUN_S: Final = 120.0
 RECOVERY_MIN_S: Final = 10.0
 #: The program name and exit code of an agent that cannot start, such as while its port is in use.
 #: That has a message of its own, and is over once the agent runs.
-_AGENT_CANNOT_START: Final = ("supvisors", 3)
+_AGENT_CANNOT_START: Final = (AGENT_GROUP, 3)
 
 Crashes = tuple[float, ...]
 
