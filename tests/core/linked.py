@@ -108,6 +108,8 @@ class LinkedCluster:
         self.now = 0.0
         self.nodes: dict[str, Node] = {}
         self.done: list[str] = []
+        #: The pairs of a host and a peer whose snapshot it does not receive.
+        self.withheld_snapshots: set[tuple[str, str]] = set()
         self._directors = directors
         self._topology = Topology.STAR if is_star else Topology.MESH
         self._queue: deque[tuple[str, Input]] = deque()
@@ -236,6 +238,8 @@ class LinkedCluster:
                 self._queue += ((peer, received) for peer in peers)
             case AppendRecord(record):
                 self._queue += ((p, StreamRecordReceived(name, node.boot, record)) for p in peers)
+            case FetchStream(address) if (name, address) in self.withheld_snapshots:
+                pass
             case FetchStream(address, _, _, None, had) if address in peers and node.asks:
                 asked = self.nodes[address]
                 if (snapshot := asked.core.peer_list(address, had)) is not None:

@@ -64,7 +64,12 @@ class Iteration:
         self._coordinator.calls.expire(lease.is_over if lease is not None else None)
         self._sequencer.retry(is_tick=is_tick)
         self._coordinator.advance(is_tick=is_tick, is_shutting_down=self._tap.leaving == "shutdown")
+        views = self._orchestrator.views
+        had_table = views.is_current
         self._orchestrate(is_tick)
+        if self.is_confirmed and views.is_current and not had_table:
+            # Clients no longer wait for these hosts, and the table is newer than what they have.
+            self._orchestrator.show_last_known(self._coordinator.losses.unlisted)
         self.is_confirmed = self.is_confirmed or self._confirm()
         self._orchestrator.respond()
         self._coordinator.flush_table()

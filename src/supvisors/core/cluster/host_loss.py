@@ -273,7 +273,7 @@ class HostLosses:
             if peer.heartbeat is None:
                 self._membership.introduce(peer, last.boot, last.witness)
             self._outbox.note(
-                "a host's agent is down; using the process states that other hosts report for it",
+                "a host has not reported; using the process states that other hosts have for it",
                 ("address", peer.name),
             )
             self._publisher.processes(self._processes.replace(peer, last.processes))

@@ -95,6 +95,8 @@ class Views:
         self._irregular: set[Key] = set()
         #: By application, the slots that are shown as failed until it starts as a whole.
         self._stalled: dict[str, set[Key]] = {}
+        #: The slots whose progress is not shown yet, because the table is ahead of their host.
+        self._early: set[Key] = set()
         self.is_current = False
         self.revision = 0
 
@@ -110,6 +112,7 @@ class Views:
         for outcome in (*changed, *filter(None, map(self._reconciler.get, stalled))):
             slot = outcome.slot
             self._irregular.discard(slot.key)
+            self._early.discard(slot.key)
             if self._reconciler.get(slot.key) is None:
                 self._progress.forget(slot.namespec, slot.replica)
                 self._plans.forget(slot.key)
@@ -117,7 +120,9 @@ class Views:
             else:
                 application = application_of(slot.namespec)
                 will_start = application in starting and outcome.own_status.state is State.STARTABLE
-                if not will_start and self._progress.is_still_failed(outcome):
+                if self._awaits_report(slot):
+                    self._early.add(slot.key)
+                elif not will_start and self._progress.is_still_failed(outcome):
                     self._stalled.setdefault(application, set()).add(slot.key)
                 else:
                     shown = self._as_shown(outcome)
@@ -129,6 +134,22 @@ class Views:
                 if not is_regular or _may_be_misplaced(slot) or slot.rule.apart:
                     self._irregular.add(slot.key)
         self._publish()
+
+    def _awaits_report(self, slot: Slot) -> bool:
+        """Return whether the master has recorded a start or an end whose event has yet to arrive.
+
+        The process state would contradict the progress, so the application's status would flap.
+        """
+        run = slot.run
+        host = self._slots.hosts.get(run.address) if run else None
+        if not run or not host or host.state is not HostState.REPORTING or run.is_presumed:
+            return False
+        if (reported := slot.reported(run)) is not None:
+            has_ended = reported.is_alive and not run.is_alive
+            return has_ended or (reported.is_alive and run.has_started and not reported.has_started)
+        report = slot.reports.get(run.address)
+        is_unknown = report is None or report.highest_run_id < run.run_id
+        return is_unknown and run.is_alive and run.has_started
 
     def _as_shown(self, outcome: Outcome) -> Outcome:
         """Show a slot that fits nowhere as such, if it waits only for unrelated starts.
@@ -184,6 +205,8 @@ class Views:
             self._progress.invalidate()
         if is_tick:
             self._progress.tick()
+        if is_tick and self._early:  # their hosts may have stopped reporting
+            self.update(list(filter(None, map(self._reconciler.get, sorted(self._early)))))
         self._publish()
 
     def _publish(self) -> None:
