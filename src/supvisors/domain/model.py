@@ -13,7 +13,8 @@ from typing import Final
 
 from supvisors.domain.immutable import immutable
 
-# The plugin needs this type and cannot import this module. Clients import all states from here.
+# The plugin needs these types and cannot import this module. Clients import all states from here.
+from supvisors.domain.runs import CauseCode as CauseCode
 from supvisors.domain.runs import HealthState as HealthState
 from supvisors.domain.runs import ProgramKind
 
@@ -160,7 +161,9 @@ class ProcessFacts:
     Attributes:
         exit_code, signal, run_time_ms, spawn_error: describe its last run, as in `ExitFacts`.
         restarts: the number of automatic restarts.
-        reason: a human-readable reason for its last start or stop, or ''.
+        reason: a human-readable reason for its state, or ''.
+        cause: the value of a `CauseCode` for its state. Later versions may send other values.
+        previous_address: if it was started in place of a copy on another host, that host; else ''.
     """
 
     exit_code: int | None = None
@@ -169,6 +172,8 @@ class ProcessFacts:
     spawn_error: str = ""
     restarts: int = 0
     reason: str = ""
+    cause: str = ""
+    previous_address: str = ""
 
     @classmethod
     def of(cls, last_exit: ExitFacts | None, restarts: int, reason: str) -> ProcessFacts:

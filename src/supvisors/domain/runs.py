@@ -85,6 +85,34 @@ class Phase(StrEnum):
     LOST = "lost"
 
 
+class CauseCode(StrEnum):
+    """Why a process has changed its state, as published in `facts` (docs/messages.md)."""
+
+    NONE = ""
+    #: `autostart` or a start sequence, also after a reboot.
+    AUTOMATIC = "automatic"
+    #: A command, such as a start, a stop, a move or a drain.
+    OPERATOR = "operator"
+    #: A configuration update or a reload.
+    UPDATE = "update"
+    #: The process has exited by itself, as expected.
+    COMPLETED = "completed"
+    #: The process has exited unexpectedly, was killed, or could not be started.
+    CRASH = "crash"
+    #: A start or stop that follows the exit or failure of a program.
+    RECOVERY = "recovery"
+    #: It has failed its liveness check or exceeded its memory limit.
+    UNHEALTHY = "unhealthy"
+    #: A host has stopped responding, or its supervisord has died.
+    HOST_LOST = "host_lost"
+    #: A supervisord or the cluster was shut down.
+    SHUTDOWN = "shutdown"
+    #: A host has lost contact with the master, and its lease has expired.
+    SELF_FENCE = "self_fence"
+    #: The program ran on more than one host.
+    CONFLICT = "conflict"
+
+
 class HealthState(IntEnum):
     """The result of the health checks of one process on one host."""
 
