@@ -267,7 +267,9 @@ class HostLosses:
     def adopt(self, silent: tuple[HostLost, ...]) -> None:
         """Use a peer's copy of the process states of hosts that never sent theirs to this agent."""
         reported = {last.address: last for last in silent}
-        for peer in self._addresses.of(self._addresses.set_of(reported) & self.unlisted):
+        peers = list(self._addresses.of(self._addresses.set_of(reported) & self.unlisted))
+        touched: list[Process] = []
+        for peer in peers:
             last = reported[peer.name]
             self._adopted |= peer.as_set
             if peer.heartbeat is None:
@@ -276,7 +278,10 @@ class HostLosses:
                 "a host has not reported; using the process states that other hosts have for it",
                 ("address", peer.name),
             )
-            self._publisher.processes(self._processes.replace(peer, last.processes))
+            touched += self._processes.replace(peer, last.processes)
+        # An application can span these hosts, and would lack some processes after the first one.
+        self._publisher.processes(list(dict.fromkeys(touched)))
+        for peer in peers:
             self._publisher.loading(peer)
 
     def _loss_of(self, peer: Address, wall_ns: int) -> HostLost:
