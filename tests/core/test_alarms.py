@@ -27,10 +27,17 @@ class Watched:
 
     def assess(self) -> None:
         for name, node in self.cluster.nodes.items():
-            raised = self.watches[name].assess(node.core.brief_view(), self._raised[name])
-            if node.is_up and raised is not None and raised != self._raised[name]:
+            if not (node.is_up and node.core.is_confirmed):
+                continue
+            view = node.core.brief_view()
+            raised = self.watches[name].assess(self.cluster.now, view, self._raised[name])
+            if raised is not None and raised != self._raised[name]:
                 self._raised[name] = raised
                 self._states[name].append(raised[0].state.name if raised else "HEALTHY")
+
+    def restart_agent(self, host: str) -> None:
+        self.cluster.start(host)
+        self.watches[host] = AlarmWatch()
 
     def seconds(self, count: int) -> None:
         for _ in range(count):
@@ -94,8 +101,7 @@ def test_restart_of_an_agent_changes_no_alarm(host: str, has_failed: bool) -> No
     if has_failed:
         it.cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
     it.seconds(3)
-    it.cluster.start(host)
-    it.watches[host] = AlarmWatch()
+    it.restart_agent(host)
     for _ in range(3):  # the new agent has not reached its peers yet
         it.assess()
     it.seconds(15)
@@ -123,7 +129,6 @@ def test_agent_that_starts_while_a_host_is_lost_raises_the_alarm() -> None:
     it = watched(replace(REQUIRED, addresses=("gamma",)))
     it.cluster.nodes["gamma"].is_up = False
     it.cluster.seconds(20)
-    it.cluster.start("beta")
-    it.watches["beta"] = AlarmWatch()
+    it.restart_agent("beta")
     it.seconds(30)
     assert it.states() == ["DOWN"]

@@ -150,3 +150,19 @@ def test_plain_subscribers_receive_only_failures_and_recoveries(
 
         lost = {"remote": "DOWN", PLAIN: "DEGRADED"}
         wait_for(lambda: all(latest(name) == lost for name in observers), hosts.logs)
+
+
+def test_member_without_a_director_raises_the_alarm_for_its_own_application(tmp_path: Path) -> None:
+    star = "cluster = star\ndirectors = director"
+    with managed(tmp_path, RULES, f"{QUICK}\n{star}", PROGRAMS, names=NAMES) as hosts:
+        hosts.start()
+        wait_copies(hosts, "shop:shop_main", ["desk"])
+        hosts.kill_host("director")
+        crash(hosts, "shop:shop_main", "desk")
+
+        def latest() -> dict[str, str]:
+            bodies = received_bodies(hosts, "desk", "alarm")
+            return {body["application_name"]: body["statename"] for _, body in bodies}
+
+        wait_for(lambda: latest().get("shop") == "DOWN", lambda: f"{latest()}\n{hosts.logs()}")
+        assert "mail" not in latest()

@@ -23,6 +23,7 @@ from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
     ConciliationStrategy,
+    HealthState,
     HealthStatus,
     ProcessRule,
     ProcessState,
@@ -265,9 +266,10 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
     statuses = [status for status in expected.values() if status is not None]
     applications = sorted({status.application_name for status in statuses})
     drained = {intent.name for intent in view.intents if intent.wanted == "drained"}
+    rules = _with_covered_pools(workload, taps)
     failing = {
         name: rule.required
-        for name, rule in workload.process_rules.items()
+        for name, rule in rules.items()
         if any(
             tap.address not in drained
             and tap.address in allowed_hosts(name, rule, history.configuration)
@@ -277,8 +279,7 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
     }
     for each in health:
         if each.state in FAILED_HEALTH:
-            rule = workload.rules.process(each.application_name, each.process_name)
-            failing[each.namespec] = rule.required
+            failing[each.namespec] = rules[each.namespec].required
     desired = agent.core._orchestrator.desired
     spare = {n for n in whys if desired.of_slot(n).is_surplus}
     spare |= {n for n, why in whys.items() if why and _is_absent(why) and is_omitted(history, n)}
@@ -288,9 +289,7 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         if f"{status.application_name}:{status.process_name}" not in spare
     ]
     truth = [
-        _failing(
-            reference_model.application_status(group, counted, workload.process_rules), failing
-        )
+        _failing(reference_model.application_status(group, counted, rules), failing)
         for group in applications
     ]
     truth = [by_formula(status, counted, failing, taps, workload) for status in truth]
@@ -299,6 +298,26 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         for one, other in zip_longest(view.applications, truth)
         if one != other
     ]
+
+
+def _with_covered_pools(workload: Workload, taps: list[Tap]) -> dict[str, ProcessRule]:
+    """Return the rules, in which one ready process of a `spread` pool makes the others optional."""
+    ready = {
+        info.namespec
+        for tap in taps
+        for info in tap.known.values()
+        if info.state is ProcessState.RUNNING
+        and (run := tap.runs.run(info.namespec))
+        and run.health in (HealthState.NONE, HealthState.READY)
+    }
+    rules = dict(workload.process_rules)
+    for name, rule in workload.process_rules.items():
+        group, _, process = name.partition(":")
+        if name in workload.indexes and workload.rules.application(group).is_spread:
+            pool = (f"{group}:{each}" for each in (process, *workload.pool((group, process))))
+            if any(each in ready and workload.process_rules[each].required for each in pool):
+                rules[name] = replace(rule, required=False)
+    return rules
 
 
 def has_completed(history: History, namespec: str) -> bool:

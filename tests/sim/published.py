@@ -347,19 +347,30 @@ class PublishedCheck:
             may_be_major, may_be_minor, may_be_fine = False in values, bool(failed), True in values
         else:
             required = {each for each, process in processes.items() if process.rule.required}
-            may_be_major, may_be_minor = bool(failed & required), bool(failed - required)
+            covered = {each for each in required if self._may_be_covered((name, each), processes)}
+            may_be_major = bool(failed & required)
+            may_be_minor = bool(failed - (required - covered))
             may_be_fine = all(
                 processes[each].was(*PRESENT_STATES)
                 or (S.UNKNOWN, True) in processes[each].ends
                 or self._completed(name, each)
                 or self._may_be_spare(f"{name}:{each}")
-                for each in required
+                for each in required - covered
             )
         if status.major_failure:
             is_true = may_be_major
         else:
             is_true = may_be_fine or status.state is not ApplicationState.RUNNING
         return is_true and (may_be_minor or not status.minor_failure)
+
+    def _may_be_covered(self, key: Key, processes: Mapping[str, _Process]) -> bool:
+        """Return whether another process of its pool may make up for a required one."""
+        in_turn = (Action.ROLLING_RESTART, Action.DRAIN)
+        is_in_turn = any(command.action in in_turn for command in self._history.commands)
+        is_spread = self._workload.rules.application(key[0]).is_spread
+        others = (processes[each] for each in self._workload.pool(key))
+        has_served = any(each.rule.required and each.was(S.RUNNING) for each in others)
+        return has_served and (is_spread or is_in_turn)
 
     def _may_be_spare(self, namespec: str) -> bool:
         """Return whether a process may be above the count, or has not been ready since it was."""

@@ -161,6 +161,13 @@ class Workload:
         """Return the name of the `[program:x]` section that defines a process."""
         return SCALED.get(":".join(key), key[1])
 
+    def pool(self, key: Key) -> list[str]:
+        """Return the names of the other processes that `numprocs` creates with this one."""
+        group, name = key
+        numbered = [each for each in self.groups[group] if f"{group}:{each}" in self.indexes]
+        others = (each for each in numbered if each != name and name in numbered)
+        return [each for each in others if self.section((group, each)) == self.section(key)]
+
     def is_single(self, namespec: str) -> bool:
         """Return whether a second copy of a process is a conflict."""
         return namespec in self.process_rules and self.process_rules[namespec].single

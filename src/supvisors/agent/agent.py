@@ -283,8 +283,7 @@ class Agent:
         if nats_link is not None:
             self.handle(nats_link)
         self._tick()
-        if not self._runs_as_member:  # a member receives the alarms of its director
-            self._alarms.watch(self._core.brief_view)
+        self._alarms.watch(lambda: self._router.view_for_alarms(self._core))
         self._link.start(self._name(), self._on_tap_input)
         if control_socket_path is not None:
             await self._control_socket.open(control_socket_path)

@@ -36,10 +36,15 @@ class Alarms:
         for status in self.raised:
             events.restore(status)
 
-    def watch(self, view: Callable[[], ClusterView]) -> None:
-        """Assess the applications now and periodically. It requires a running event loop."""
+    def watch(self, view: Callable[[], ClusterView | None]) -> None:
+        """Assess the applications now and periodically. It requires a running event loop.
+
+        Args:
+            view: returns None while this agent cannot or need not assess them.
+        """
         began_s = time.thread_time()
-        self.update(self._watch.assess(view(), self.raised))
+        if (current := view()) is not None:
+            self.update(self._watch.assess(time.monotonic(), current, self.raised))
         pause_s = max(PERIOD_S, (time.thread_time() - began_s) / SUMMARY_SHARE)
         asyncio.get_running_loop().call_later(pause_s, self.watch, view)
 

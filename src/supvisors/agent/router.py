@@ -11,7 +11,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.api.results import ClusterBody
 from supvisors.bus import ResponseCallback
-from supvisors.core import ClusterView
+from supvisors.core import ClusterView, Core
 from supvisors.core.protocol.outputs import EventOutput
 from supvisors.domain.notice import Notice
 from supvisors.publisher.service import EventService
@@ -54,6 +54,10 @@ class Router:
     def complete_view(self, view: ClusterView) -> ClusterView:
         """Return the local core's view unchanged, because in a mesh it covers the whole cluster."""
         return view
+
+    def view_for_alarms(self, core: Core) -> ClusterView | None:
+        """Return the state from which to derive the alarms, or None if they must not change."""
+        return core.brief_view() if core.is_confirmed else None
 
     def cluster_info(self) -> ClusterBody | None:
         """Return this agent's topology, role and NATS server for `status`; None in a mesh."""

@@ -19,6 +19,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import (
     NO_PROGRESS,
     ApplicationTable,
+    Pool,
     Progress,
     has_exited_as_expected,
     share_of,
@@ -135,14 +136,20 @@ class StatusPublisher:
         """Update the contribution of a process to the status of its application."""
         share = None
         value = None
-        formula = self._processes.rule_of(process.group).operational_status
-        if process.status is not None and process.infos:
+        application = self._processes.rule_of(process.group)
+        formula = application.operational_status
+        if process.status is not None and (info := process.newest_info) is not None:
             progress = self._progress.get(process.namespec, NO_PROGRESS)
+            rule = process.effective_rule
+            is_pooled = rule.required and info.index is not None
             share = share_of(
                 process.status,
-                process.effective_rule,
+                rule,
                 progress,
                 has_failed_check=process.failed_checks > 0,
+                pool=Pool(info.program, process.is_ready, application.is_spread)
+                if is_pooled
+                else None,
             )
             if formula and (process.is_ready or not progress.is_spare):
                 value = process.is_ready or has_exited_as_expected(process.status, progress)

@@ -268,7 +268,7 @@ class FeedFollower:
                 at_ms = self._checkpoints.last_ms if source is OWN else wall_clock_ms()
                 self._checkpoints.add(*batch.journal, at_ms)
             self.summary = None if source is OWN else batch.summary or self.summary
-            self._on_alarms(batch.alarms)
+            self._on_alarms(None if source is OWN else batch.alarms)
             self._on_change()
 
     def _publish_item(self, item: FeedItem) -> None:

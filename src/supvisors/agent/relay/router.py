@@ -207,6 +207,13 @@ class RelayRouter(Router):
             return view
         return completed(view, self._mirror.last_known(), self._core.rules)
 
+    def view_for_alarms(self, core: Core) -> ClusterView | None:
+        """Return None on a member that receives the alarms of a director, or needs none."""
+        if self._follower is None:
+            return super().view_for_alarms(core)
+        is_alone = self._follower.is_following and self._is_alone() and core.is_confirmed
+        return self.complete_view(core.view()) if is_alone else None
+
     def _is_alone(self) -> bool:
         """Return whether this is a member whose directors are all unreachable or still starting."""
         directors = self._core.directors() if self._member is not None else None

@@ -31,12 +31,13 @@ PROBLEMS_MAX: Final = 50
 #: A problem lists at most this many processes, and offers at most this many commands for them.
 PROCESSES_MAX: Final = 20
 ACTIONS_MAX: Final = 8
+#: How long alarms wait for a master. An election normally takes less.
+MASTER_WAIT_S: Final = 5.0
 
 _RANK: Final = {level: rank for rank, level in enumerate(HealthLevel)}
 _ORDER: Final = {cause: rank for rank, cause in enumerate(ProblemCause)}
 _CHANGING: Final = (ApplicationState.STARTING, ApplicationState.STOPPING)
 _SETTLED: Final = (SupvisorsState.OPERATION, SupvisorsState.CONCILIATION)
-_JOINING: Final = (AddressState.UNKNOWN, AddressState.CHECKING)
 _FAILED: Final = (HealthLevel.DEGRADED, HealthLevel.DOWN)
 #: The commands that are accepted without a master or a quorum.
 _WITHOUT_MASTER: Final = frozenset({"absent", "unfence", "recover_quorum"})
@@ -153,32 +154,46 @@ class AlarmWatch:
     """
 
     def __init__(self) -> None:
-        #: The statuses in the last view that was assessed, or None before the first one.
-        self._before: Mapping[str, HealthLevel] | None = None
+        #: The statuses in the last view, if that was assessed.
+        self._before: Mapping[str, HealthLevel] = {}
+        #: Since when no two consecutive views have had a master, or None.
+        self._masterless_s: float | None = None
+        self._had_master = False
 
     def assess(
-        self, view: ClusterView, raised: Iterable[AlarmStatus]
+        self, now_s: float, view: ClusterView, raised: Iterable[AlarmStatus]
     ) -> tuple[AlarmStatus, ...] | None:
         """Return the alarms that replace `raised`, or None if the view is no basis for them.
 
-        That is so while the agent starts, during an election, and while the cluster shuts down.
+        That is so while the cluster shuts down, and for `MASTER_WAIT_S` during an election.
+
+        Args:
+            now_s: a monotonic time.
+            view: of an agent that has stopped waiting for the reports of other hosts.
         """
         before = self._before
-        if before is None:
-            if view.is_current and not any(each.state in _JOINING for each in view.addresses):
-                self._before = assess_health(view).applications
-            return None
-        if view.supvisors.state in ENDING or (view.has_quorum and not view.is_current):
+        if self._awaits_master(now_s, view) or view.supvisors.state in ENDING:
             self._before = {}
             return None
         self._before = assess_health(view).applications
         alarms = {each.application_name: each for each in raised}
         for name, level in self._before.items():
-            if level in _FAILED and before.get(name) in _FAILED and name not in OWN_GROUPS:
+            has_lasted = before.get(name) is level
+            has_failed = level in _FAILED and before.get(name) in _FAILED and name not in OWN_GROUPS
+            if has_failed and (has_lasted or name not in alarms):
                 alarms[name] = AlarmStatus(name, AlarmState[level.name])
-            elif level is HealthLevel.HEALTHY and before.get(name) is level:
+            elif level is HealthLevel.HEALTHY and has_lasted:
                 alarms.pop(name, None)
         return tuple(alarms[name] for name in self._before if name in alarms)
+
+    def _awaits_master(self, now_s: float, view: ClusterView) -> bool:
+        if view.is_current and self._had_master:
+            self._masterless_s = None
+        elif self._masterless_s is None:
+            self._masterless_s = now_s
+        self._had_master = view.is_current
+        is_recent = self._masterless_s is not None and now_s < self._masterless_s + MASTER_WAIT_S
+        return is_recent and view.has_quorum and not view.is_current
 
 
 # --- problems ------------------------------------------------------------------------------

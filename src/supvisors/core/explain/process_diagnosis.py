@@ -68,6 +68,9 @@ _REPAIRS: Final = frozenset(
         CauseKind.FAILURE_RESTARTS_APPLICATION,
     }
 )
+#: `autorestart` also follows the normal exit of a worker.
+_AFTER_FAILURES: Final = _REPAIRS - {CauseKind.AUTORESTART}
+_UNREADY: Final = (HealthState.WAITING, HealthState.LATE)
 _UNWANTED: Final = frozenset({State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED})
 _QUIT: Final = "it has exited with an expected code, but it is required and not a wait_exit job"
 
@@ -139,16 +142,50 @@ class ProcessDiagnosis:
             down_hosts: the hosts that are down, except those marked as switched off.
         """
         serving = cache(self._serving_pools)
-        for finding in self._of_suspects(commands, down_hosts):
-            process = self._processes.find(finding.namespec)
-            is_out = finding.is_down or finding.is_moving or finding.cause is ProblemCause.UNHEALTHY
-            if process is not None and is_out and process.rule.has_failover:
-                yield self._under_failover(finding, process, serving(process.group))
-            else:
-                yield finding
-        yield from sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
+        found = [self._with_impact(e, serving) for e in self._of_suspects(commands, down_hosts)]
+        found += sorted(self._crash_loops(), key=lambda each: (each.subject, each.address))
+        recovering = {e.subject: self._with_impact(e, serving) for e in self._recovering()}
+        explained = {each.subject for each in found}
+        for finding in found:
+            recovery = recovering.get(finding.subject)
+            is_down = recovery is not None and recovery.impact is HealthLevel.DOWN
+            yield finding._replace(impact=HealthLevel.DOWN) if is_down else finding
+        yield from (recovering[subject] for subject in sorted(recovering.keys() - explained))
         yield from self._unreachable()
         yield from self._splits()
+
+    def _recovering(self) -> Iterator[Finding]:
+        """Yield a finding for each process that has failed, and has not been ready since."""
+        applications = {each.application_name: each for each in self._publisher.applications()}
+        for process in filter(_may_be_starting, self._processes.unsorted()):
+            for address in process.alive:
+                if self._is_recovering(process, address):
+                    where = address.name
+                    reason = f"it has failed, and is not ready yet on {where}"
+                    found = _about(
+                        process, ProblemCause.PROCESS_FAILED, "is down", None, reason, where
+                    )
+                    impact = self._impact(process, applications.get(process.group))
+                    yield found if process.is_ready else found._replace(impact=impact, is_down=True)
+
+    def _is_recovering(self, process: Process, address: Address) -> bool:
+        info = process.infos[address]
+        if info.state is ProcessState.RUNNING:
+            health = process.health.get(address)
+            check = process.rule.readiness
+            if health is None or check is None or health.state not in _UNREADY:
+                return False
+            # A process that reloads is WAITING again, long after its start.
+            is_reloading = self._age_s(address, info.event_ns) > check.within_s
+            if health.state is HealthState.WAITING and is_reloading:
+                return False
+        for outcome in self._views.outcomes(process.namespec):
+            run = outcome.slot.active_run
+            if run is not None and run.address == address.name:
+                reported = outcome.slot.reported(run)
+                is_repair = run.cause.kind in _AFTER_FAILURES and not outcome.slot.is_ready(run)
+                return is_repair or bool(reported and reported.failures) or _follows_crash(info)
+        return False
 
     def _serving_pools(self, application: str) -> set[str]:
         """Return `Slot.pool` for each process that works. A floating address serves nothing."""
@@ -160,11 +197,16 @@ class ProcessDiagnosis:
             if not slot.rule.wait_exit and slot.kind is not ProgramKind.FLOATING_ADDRESS
         }
 
-    def _under_failover(self, finding: Finding, process: Process, serving: set[str]) -> Finding:
-        """Correct the impact of a process that does not serve, given those that do."""
+    def _with_impact(self, finding: Finding, pools_of: Callable[[str], set[str]]) -> Finding:
+        """Under `failover`, correct the impact of a process that does not serve."""
+        process = self._processes.find(finding.namespec)
+        is_out = finding.is_down or finding.is_moving or finding.cause is ProblemCause.UNHEALTHY
+        if process is None or not is_out or not process.rule.has_failover:
+            return finding
         rule = self._processes.rule_of(process.group)
         if rule.operational_status:
             return finding
+        serving = pools_of(process.group)
         if not serving:
             return finding._replace(impact=HealthLevel.DOWN)
         pools = {outcome.slot.pool for outcome in self._views.outcomes(process.namespec)}
@@ -383,8 +425,10 @@ class ProcessDiagnosis:
             name = process.namespec
             info = process.infos[address]
             outcomes = self._views.outcomes(name)
+            # The crashes on a host that the program has left say nothing about its next start.
+            last = [each for each in outcomes if _is_repaired_after(each, address.name)]
             is_restarted = process.is_alive_at(address) or (
-                not process.alive and self._is_in_progress(outcomes)
+                not process.alive and self._is_in_progress(last)
             )
             own = (each for each in outcomes if each.slot.replica in ("", address.name))
             if (
@@ -599,12 +643,30 @@ def _is_suspect(process: Process, applications: Mapping[str, ApplicationStatus])
     return process.managed and (not is_single or _has_failure(applications.get(process.group)))
 
 
+def _may_be_starting(process: Process) -> bool:
+    """Return whether a managed process may be alive without being ready. This must be cheap."""
+    return process.managed and bool(process.health or process.running_count < len(process.alive))
+
+
+def _follows_crash(info: ProcessInfo) -> bool:
+    """Return whether Supervisor restarts, or has restarted, a process that ended abnormally."""
+    is_restarted = info.again or (info.restarts > 0 and info.state is not ProcessState.STOPPING)
+    return is_restarted and info.exit is not None and info.exit.code != 0
+
+
 def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:
     """Return whether the only processes of a program are attempts after repeated failures."""
     if live := {each.status.reason for each in outcomes if each.slot.live_runs}:
         return live == {Reason.RETRYING}
     # The master's record of a failed attempt can arrive before the event of its host.
     return any(each.status.reason is Reason.BACK_OFF for each in outcomes)
+
+
+def _is_repaired_after(outcome: Outcome, host: str) -> bool:
+    """Return whether a program starts again because its run on a host has failed."""
+    cause = outcome.status.cause
+    run = outcome.slot.run
+    return cause.kind in _REPAIRS and host in (cause.address, run and run.address)
 
 
 def _keeps_failing(slot: Slot) -> Notice:

@@ -18,6 +18,7 @@ from supvisors.core.reconciler.model import (
     FAILURES,
     IN_PROGRESS,
     RETRIES,
+    UNSETTLED,
     Cluster,
     Outcome,
     Reason,
@@ -47,6 +48,7 @@ class _Mark(IntEnum):
     FAILED = auto()
     FATAL = auto()
     SPARE = auto()
+    IN_TURN = auto()
 
 
 #: The outcomes of a program's slots, by mark and then by replica. No entry is empty.
@@ -154,7 +156,11 @@ class ProgressTracker:
             ordered = ApplicationState.STARTING
         lacks_replica = _any_in_service(cluster, missing)
         progress = Progress(
-            ordered, _Mark.COMPLETED in marked, lacks_replica, _Mark.SPARE in marked
+            ordered,
+            _Mark.COMPLETED in marked,
+            lacks_replica,
+            _Mark.SPARE in marked,
+            _Mark.IN_TURN in marked,
         )
         return NO_PROGRESS if progress == NO_PROGRESS else progress
 
@@ -204,6 +210,15 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
         yield _Mark.SPARE
     elif is_missing_replica(outcome):
         yield _Mark.MISSING_REPLICA
+    is_in_turn = status.cause.at_a_time or status.cause.kind is CauseKind.DRAIN
+    if is_in_turn and status.state in UNSETTLED:
+        yield _Mark.IN_TURN
+    yield from _failure_marks(outcome)
+
+
+def _failure_marks(outcome: Outcome) -> Iterator[_Mark]:
+    status = outcome.status
+    slot = outcome.slot
     if status.state in FAILURES:
         yield _Mark.FAILED
     # After a crash, Supervisor's own state is EXITED, which fits a program that starts again.

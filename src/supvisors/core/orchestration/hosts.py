@@ -242,6 +242,7 @@ class Hosts:
                 for run in (record.run, *record.others):
                     if run.address in infos and run.is_alive and run.phase is not Phase.PENDING:
                         infos[run.address][record.namespec] = _info(record, run)
+        records = []
         for name, processes in infos.items():
             host = self._record(name)
             secret = host.probe_secret if host is not None else ""
@@ -249,7 +250,8 @@ class Hosts:
                 processes[saved.namespec] = self._corrected(
                     name, saved, processes.get(saved.namespec)
                 )
-            losses.adopt((HostLost(name, "", 0, 0, tuple(processes.values()), witness=secret),))
+            records.append(HostLost(name, "", 0, 0, tuple(processes.values()), witness=secret))
+        losses.adopt(tuple(records))
 
     def _corrected(self, host: str, saved: ProcessInfo, live: ProcessInfo | None) -> ProcessInfo:
         """Return a saved process state, corrected by the assignment table, which may be newer."""

@@ -5,6 +5,7 @@ The table keeps counters, so the cost of a change does not depend on the size of
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
@@ -56,25 +57,42 @@ class Progress(NamedTuple):
         lacks_replica: it runs, but not on every host on which it should.
         is_spare: it is above the count of its program, a higher count is starting it, or the home
             of its application does not define it.
+        is_in_turn: a rolling restart or a drain is replacing it, or is about to.
     """
 
     ordered: ApplicationState | None = None
     has_completed: bool = False
     lacks_replica: bool = False
     is_spare: bool = False
+    is_in_turn: bool = False
 
 
 NO_PROGRESS: Final = Progress()
 
 
+class Pool(NamedTuple):
+    """The `[program:x]` section of a process, and whether that process is ready."""
+
+    name: str
+    is_ready: bool
+    is_spread: bool
+
+
 class Share(NamedTuple):
-    """One process's contribution to its application's status: a state and failure flags."""
+    """One process's contribution to its application's status: a state and failure flags.
+
+    Attributes:
+        serves: the pool in which the process is ready, or ''.
+        covered_by: the pool whose ready processes make its major failure a minor one, or ''.
+    """
 
     state: ApplicationState
     ordered: ApplicationState | None
     is_major_failure: bool
     is_minor_failure: bool
     is_sequenced_failure: bool
+    serves: str = ""
+    covered_by: str = ""
 
 
 #: Instances are reused, because tens of thousands of processes have only a few distinct shares.
@@ -87,11 +105,13 @@ def share_of(
     progress: Progress = NO_PROGRESS,
     *,
     has_failed_check: bool = False,
+    pool: Pool | None = None,
 ) -> Share:
     """Return the state and failure flags that a process contributes to its application.
 
     Args:
         has_failed_check: the process is LATE or UNHEALTHY on some host.
+        pool: given if the process is required, and its section has `numprocs`.
     """
     is_excused = progress.ordered is not None or (
         progress.has_completed and status.state is ProcessState.STOPPED
@@ -106,6 +126,8 @@ def share_of(
         fails and rule.required,
         fails and not rule.required,
         fails and rule.start_sequence > 0,
+        pool.name if pool and pool.is_ready else "",
+        pool.name if pool and fails and (pool.is_spread or progress.is_in_turn) else "",
     )
 
 
@@ -125,6 +147,9 @@ class Tally:
     major_failures: int = 0
     minor_failures: int = 0
     sequenced_failures: int = 0
+    #: By pool, the number of ready processes, and that of the failures which these may cover.
+    serving: Counter[str] = field(default_factory=Counter)
+    coverable: Counter[str] = field(default_factory=Counter)
     formula: FormulaTally | None = None
     status: ApplicationStatus | None = None
 
@@ -140,6 +165,10 @@ class Tally:
         self.major_failures += number * share.is_major_failure
         self.minor_failures += number * share.is_minor_failure
         self.sequenced_failures += number * share.is_sequenced_failure
+        if share.serves:
+            self.serving[share.serves] += number
+        if share.covered_by:
+            self.coverable[share.covered_by] += number
 
     def set_operand(self, formula: str, process: str, value: bool | None) -> None:
         """Record the value of a process in the application's `operational_status`.
@@ -175,8 +204,9 @@ class Tally:
         state = self._state()
         can_fail = state in _CAN_FAIL
         if self.formula is None:
-            major = can_fail and self.major_failures > 0
-            minor = can_fail and self.minor_failures > 0
+            covered = sum(count for pool, count in self.coverable.items() if self.serving[pool])
+            major = can_fail and self.major_failures > covered
+            minor = can_fail and self.minor_failures + covered > 0
         else:
             is_operational = self.formula.is_true
             major = can_fail and not is_operational and not any(self.ordered)
