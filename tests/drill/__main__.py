@@ -7,17 +7,21 @@ import signal
 import sys
 import time
 
+from tests.drill.audit import Audit
 from tests.drill.cluster import Cluster, running_cluster
-from tests.drill.events import EVENTS
+from tests.drill.events import EVENTS, hang
 from tests.package.debian_root import ROOT
 from tests.runner.requirements import REQUIREMENTS, is_available
 
 LOGS = ROOT / "build" / "drill"
-ROW = "{:<23} {:<16} {:<7} {:>8} {:>8} {:>8}  {}"
+ROW = "{:<23} {:<16} {:<7} {:>8} {:>8} {:>8} {:>8}  {}"
 
 
-def run_event(cluster: Cluster, name: str) -> bool:
-    """Apply one event, print its row of the table, and return whether it has passed."""
+def run_event(cluster: Cluster, name: str, audit: Audit) -> bool:
+    """Apply one event, print its row of the table, and return whether it has passed.
+
+    `audit` is the state of the logs and of the auditor's database before the first event.
+    """
     event = EVENTS[name]
     begin_s = time.monotonic()
     target = ""
@@ -30,16 +34,19 @@ def run_event(cluster: Cluster, name: str) -> bool:
         begin_s = time.monotonic()
         event.apply(cluster, host)
         cluster.wait_until_settled()
+        cluster.wait_for_examples(audit)
     except AssertionError as error:
         errors.append(str(error) if target else f"before the event: {error}")
     seen = cluster.observer.since(begin_s)
-    failures = (seen.failures() if target else []) or errors
+    is_hang = event.apply is hang
+    failures = (seen.failures(is_hang=is_hang) if target else []) or errors
     restarts = seen.restarts(event.faulty)
     if restarts and event.is_harmless:
         failures.append(f"restarted without a fault: {', '.join(restarts)}")
     count = len(restarts) if event.faulty else "-"
     hosts = "+".join(sorted({copy.host for copy in seen.copies[-1][1]})) or "-"
-    times = (f"{seen.outage_s():.1f} s", f"{seen.overlap_s():.1f} s")
+    times_s = (seen.outage_s(), seen.green_s(is_hang=is_hang), seen.overlap_s())
+    times = (f"{time_s:.1f} s" for time_s in times_s)
     result = f"FAILED: {'; '.join(failures)}" if failures else "passed"
     print(ROW.format(name, target, hosts, *times, count, result), flush=True)
     cluster.save_logs(LOGS / name)
@@ -62,15 +69,18 @@ def main() -> int:
     begin_s = time.monotonic()
     failed = []
     print(
-        ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "OVERLAP", "RESTARTS", "RESULT"), flush=True
+        ROW.format("EVENT", "HIT", "NOW ON", "OUTAGE", "GREEN", "OVERLAP", "RESTARTS", "RESULT"),
+        flush=True,
     )
     while pending:
         with running_cluster(is_fast=options.fast) as cluster:
+            audit = cluster.audit()
             while pending:
                 name = pending.pop(0)
-                if not run_event(cluster, name):
+                if not run_event(cluster, name, audit):
                     failed.append(name)
                     break  # new hosts keep this failure from affecting the next event
+            print(cluster.audit().summary(audit), flush=True)
     result = f"FAILED: {' '.join(failed)}" if failed else "PASSED"
     print(f"\n{result} ({(time.monotonic() - begin_s) / 60:.1f} minutes). Logs are in {LOGS}.")
     return 1 if failed else 0

@@ -7,22 +7,33 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from tests.drill.audit import Audit
 from tests.drill.measures import STEADY_S
-from tests.drill.observer import CLIENT, PERIOD_S, PROGRAMS, Observer, status_of
+from tests.drill.observer import (
+    CLIENT,
+    GREEN,
+    PANEL_LOG,
+    PERIOD_S,
+    PROGRAMS,
+    Observer,
+    panel_of,
+    status_of,
+)
 from tests.live.harness import wait_for
-from tests.package.debian_root import debian_root
+from tests.package.debian_root import ROOT, debian_root
 from tests.package.hosts import Host, built_package, debian_hosts
 
 SHOP = Path(__file__).with_name("shop")
+EXAMPLES = (ROOT / "examples/alarm_panel.py", ROOT / "examples/auditor.py")
 PACKAGES = ("gunicorn", "nginx", "python3-celery", "python3-redis", "redis-server", "supervisor")
 #: The time limit of every wait. It allows for the longest back-off, 30 s, and a start.
 RECOVERY_S = 60.0
 
 
-def wait_until(condition: Callable[[], object], what: str) -> None:
+def wait_until(condition: Callable[[], object], what: str | Callable[[], str]) -> None:
     """Wait for a condition, or raise `AssertionError` after RECOVERY_S."""
     wait_for(condition, what, RECOVERY_S, PERIOD_S)
 
@@ -30,9 +41,28 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
 class Cluster:
     """The hosts and their observer."""
 
-    def __init__(self, hosts: Mapping[str, Host], observer: Observer) -> None:
+    def __init__(self, hosts: Mapping[str, Host], observer: Observer, shared: Path) -> None:
         self.hosts = hosts
         self.observer = observer
+        self._shared = shared
+
+    def audit(self) -> Audit:
+        """Read the supervisord logs and the auditor's database."""
+        log = "var/log/supervisor/supervisord.log"
+        logs = {name: host.written_files / log for name, host in self.hosts.items()}
+        return Audit.read(logs, self._shared / "audit.db")
+
+    def wait_for_examples(self, before: Audit) -> None:
+        """Wait until all panels are green, and the auditor has all events since `before`."""
+        panels = self.hosts.values()
+        wait_until(
+            lambda: all(panel_of(host) == GREEN for host in panels),
+            lambda: f"green panels instead of {[panel_of(host) for host in panels]}",
+        )
+        wait_until(
+            lambda: not self.audit().failures(before),
+            lambda: "; ".join(self.audit().failures(before)),
+        )
 
     def service_host(self) -> Host:
         """Return the host that runs the service, according to the process tables."""
@@ -82,15 +112,19 @@ class Cluster:
         shutil.rmtree(directory, ignore_errors=True)
         for name, host in self.hosts.items():
             shutil.copytree(host.written_files / "var/log/supervisor", directory / name)
+            with suppress(FileNotFoundError):  # the host is off
+                shutil.copy(host.path(PANEL_LOG), directory / name)
+        shutil.copy(self._shared / "audit.db", directory)
 
 
 def _install(host: Host) -> None:
     host.run("systemctl disable --now nginx redis-server")
-    for file in filter(Path.is_file, SHOP.iterdir()):
+    for file in (*filter(Path.is_file, SHOP.iterdir()), *EXAMPLES):
         host.write(f"/srv/shop/{file.name}", file.read_bytes())
     host.write("supvisors-ng.deb", built_package().read_bytes())
     host.run("cp /srv/shop/supervisor.conf /etc/supervisor/conf.d/shop.conf")
     host.run("apt install -y ./supvisors-ng.deb")
+    host.run("systemctl enable --now /srv/shop/panel.service")
     host.wait_for("supervisorctl pid")
 
 
@@ -107,10 +141,11 @@ def running_cluster(*, is_fast: bool) -> Iterator[Cluster]:
     """Boot new hosts, form a cluster, and apply the rules of the service."""
     root = debian_root("drill", PACKAGES)
     names = ("alpha", "beta", "gamma")
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        debian_hosts(Path(directory), names, root=root, guests=[CLIENT]) as hosts,
-    ):
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        shared = directory / "shared"
+        shared.mkdir()
+        hosts = stack.enter_context(debian_hosts(directory, names, root=root, guests=[CLIENT]))
         with ThreadPoolExecutor() as pool:
             list(pool.map(_install, hosts.values()))
         alpha = hosts["alpha"]
@@ -122,4 +157,6 @@ def running_cluster(*, is_fast: bool) -> Iterator[Cluster]:
         alpha.run("supvisors rules apply /srv/shop/rules.xml --yes")
         observer = Observer(hosts)
         with observer.running():
-            yield Cluster(hosts, observer)
+            cluster = Cluster(hosts, observer, shared)
+            cluster.wait_until_settled()
+            yield cluster

@@ -24,6 +24,8 @@ PROGRAMS = ("redis", "celery", "gunicorn", "nginx", "supvisors-ip", "mailer", "d
 #: The floating address in `shop/supervisor.conf`.
 SERVICE_IP = "10.77.0.50"
 UNIT_CGROUP = "system.slice/supervisor.service"
+PANEL_LOG = "/run/panel.log"
+GREEN = "GREEN"
 PERIOD_S = 0.1
 HEALTH_PERIOD_S = 1.0
 CONNECT_TIMEOUT_S = 0.3
@@ -65,6 +67,14 @@ def status_of(host: Host) -> dict[str, Any]:
     return status
 
 
+def panel_of(host: Host) -> str:
+    """Return the text that the host's alarm panel shows, or '' if the host is off."""
+    try:
+        return host.path(PANEL_LOG).read_text().splitlines()[-1].partition(" ")[2]
+    except (OSError, IndexError):
+        return ""
+
+
 class Observer:
     """Records the observations of all hosts. The client knows only the floating address."""
 
@@ -73,6 +83,7 @@ class Observer:
         self._responses_s: list[float] = []
         self._copies: list[tuple[float, frozenset[Copy]]] = []
         self._health: list[tuple[float, str]] = []
+        self._green: list[tuple[float, frozenset[str]]] = []
         self._stopped = threading.Event()
 
     def copies(self) -> frozenset[Copy]:
@@ -85,12 +96,15 @@ class Observer:
         copies = [sample for sample in self._copies if sample[0] >= begin_s]
         health = sorted(sample for sample in self._health if sample[0] >= begin_s)
         end_s = time.monotonic()
-        return Observations(begin_s, end_s, responses_s, [*copies, (end_s, self.copies())], health)
+        copies.append((end_s, self.copies()))
+        green = [sample for sample in self._green if sample[0] >= begin_s]
+        return Observations(begin_s, end_s, responses_s, copies, health, green)
 
     @contextmanager
     def running(self) -> Iterator[None]:
         """Record observations until the context ends."""
-        loops = [partial(self._repeat, self._sample_copies, PERIOD_S)]
+        samplers = (self._sample_copies, self._sample_panels)
+        loops = [partial(self._repeat, sample, PERIOD_S) for sample in samplers]
         requests = partial(self._repeat, self._send_request, PERIOD_S)
         loops.append(partial(self._hosts["alpha"].net.inside, CLIENT, requests))
         for host in self._hosts.values():
@@ -112,6 +126,10 @@ class Observer:
 
     def _sample_copies(self) -> None:
         self._copies.append((time.monotonic(), self.copies()))
+
+    def _sample_panels(self) -> None:
+        green = (name for name, host in self._hosts.items() if panel_of(host) == GREEN)
+        self._green.append((time.monotonic(), frozenset(green)))
 
     def _sample_health(self, host: Host) -> None:
         # The application is Healthy whenever the cluster is, and also while a spare host is off.

@@ -64,3 +64,21 @@ def test_restarts_count_the_new_copies_of_programs_without_a_fault() -> None:
     moved = frozenset(copy._replace(host="beta") for copy in ONE)
     seen = replace(minute(), copies=[(0, ONE), (10, frozenset()), (20, moved), (30, moved)])
     assert seen.restarts(faulty=["nginx"]) == ["redis"]
+
+
+def green_until(end_s: int) -> list[tuple[float, frozenset[str]]]:
+    """Return samples in which alpha's panel stays green until a time, and beta's is never green."""
+    return [(s, frozenset({"alpha"} if s < end_s else ())) for s in range(61)]
+
+
+def test_event_fails_if_one_panel_stays_green_during_an_outage() -> None:
+    seen = replace(minute((10, 40)), health=[(s, "Down") for s in range(61)])
+    assert replace(seen, green=green_until(25)).failures() == []
+    assert replace(seen, green=green_until(26)).green_s() == 16
+    assert len(replace(seen, green=green_until(26)).failures()) == 1
+
+
+def test_green_panel_during_a_hang_counts_from_the_failed_check() -> None:
+    health = [(s, "Healthy" if s < 30 else "Degraded") for s in range(61)]
+    seen = replace(minute((10, 40)), health=health, green=green_until(32))
+    assert (seen.green_s(), seen.green_s(is_hang=True)) == (22, 2)

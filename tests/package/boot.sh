@@ -24,6 +24,11 @@ mkdir dev/pts
 mount -t devpts -o newinstance,ptmxmode=666,gid=5 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 
+if [ -d "$2/../shared" ]; then  # storage that all hosts share
+    mkdir -p srv/shared
+    mount --bind "$2/../shared" srv/shared
+fi
+
 echo "$3" >etc/hostname
 hostname "$3"
 echo "$4" >etc/hosts

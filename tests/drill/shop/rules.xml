@@ -24,4 +24,8 @@
       <readiness tcp="80"/>
     </program>
   </application>
+  <application name="auditor">
+    <failover>together</failover>
+    <self_fence>16</self_fence>
+  </application>
 </root>
