@@ -287,23 +287,6 @@ def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(
     wait_for(is_equal, lambda: str(sorted(lacking)), every_s=0.5)
 
 
-def test_member_warns_if_it_cannot_save_its_checkpoints(running: tuple[Cluster, Caller]) -> None:
-    hosts, _ = running
-    far = hosts.by_name["far"]
-    (file,) = wait_for(lambda: list(far.directory.rglob("checkpoints.json")), hosts.logs)
-    file.unlink()
-    file.mkdir()
-
-    def warns() -> bool:
-        far.ctl("restart", "ntp")  # only a new event causes a checkpoint
-        return any(str(file.name) in line for line in hosts.status("d1")["warnings"])
-
-    try:
-        wait_for(warns, hosts.logs, every_s=1.0)
-    finally:
-        file.rmdir()
-
-
 def check_last_known(hosts: Cluster, http: Caller, since: float) -> None:
     """Check that every interface of desk shows shop:db as running on a silent host."""
     desk = hosts.by_name["desk"]

@@ -29,7 +29,7 @@ from supvisors.domain.runs import Phase
 from supvisors.journal.spool import parse_item
 from supvisors.keys.store import KeyStore
 from supvisors.runtime.instance import owner_of
-from supvisors.storage.record_file import CHECKPOINTS, INSTRUCTIONS, LAST_KNOWN, StateFile
+from supvisors.storage.record_file import INSTRUCTIONS, LAST_KNOWN, StateFile
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableFile
 from supvisors.storage.tokens import TokenStore
@@ -103,9 +103,8 @@ def test_keys_tokens_and_queued_notifications_remain_valid(tmp_path: Path) -> No
     assert notification.text == "shop:migrate is EXITED on alpha (exit code 0)"
 
 
-def test_files_of_a_member_keep_their_positions_and_states(tmp_path: Path) -> None:
+def test_files_of_a_member_keep_their_states(tmp_path: Path) -> None:
     state_dir = copy_of("member", tmp_path)
-    assert [each.seq for each in StateFile(state_dir, CHECKPOINTS).load()] == [4, 4]
     (known,) = StateFile(state_dir, LAST_KNOWN).load()
     assert [each.address_name for each in known.addresses] == ["alpha", "beta", "far", "gamma"]
     assert PositionFile(f"{state_dir}/stream.mark").read() == ("de7c1882b9f8db85", 5)

@@ -87,7 +87,8 @@ INVALID: Final = [case for case in CASES if case.decoded is None]
 def plain(value: Any) -> Any:
     """A value with every key, as plain JSON."""
     if isinstance(value, msgspec.Struct):
-        return {key: plain(getattr(value, key)) for key in value.__struct_fields__}
+        fields = msgspec.structs.asdict(value).items()
+        return {k: plain(v) for k, v in fields if v is not msgspec.UNSET or k == "sources"}
     return {} if value is msgspec.UNSET else json.loads(msgspec.json.encode(value))
 
 

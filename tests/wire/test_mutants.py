@@ -18,7 +18,7 @@ from supvisors.wire.sync import synchroniser
 from tests.wire.transcripts import FILES, FOUND, Json, Run, load
 
 #: The modules of the synchroniser, in import order.
-PARTS: Final = ("retry", "cluster", "watermarks", "event_log", "synchroniser")
+PARTS: Final = ("retry", "cluster", "watermarks", "move", "event_log", "synchroniser")
 
 
 @dataclass(frozen=True)
@@ -125,8 +125,8 @@ MUTANTS: Final = (
     mutant(
         "the first record since a time is behind a hole",
         "event_log",
-        "self.beginning = (journal, max(0, record.seq - 1))",
-        "self.beginning = (journal, 0)",
+        "move((journal, max(0, record.seq - 1)),",
+        "move((journal, 0),",
     ),
     mutant(
         "the end of a replay moves the position",
@@ -161,8 +161,8 @@ MUTANTS: Final = (
     mutant(
         "nothing is missed",
         "watermarks",
-        "return (first, seq - 1) if first < seq else None",
-        "return None",
+        "if first < seq and not",
+        "if False and not",
     ),
     mutant(
         "what was before the first event of an address is missed",
@@ -181,6 +181,37 @@ MUTANTS: Final = (
         "event_log",
         "sorted((sources or {}).items())",
         "sorted({}.items())",
+    ),
+    mutant(
+        "lost processes can be missed", "watermarks", " and not address.endswith(LOST_SUFFIX)", ""
+    ),
+    # --- moves
+    mutant("the oldest common run is used", "move", "common[-1]", "common[0]"),
+    mutant("no run precedes the time of a cursor", "move", "run.t <= self.t", "False"),
+    mutant("no publisher is behind", "move", "self._behind.add(address)", "pass"),
+    mutant("no move is uncertain", "move", "self.is_uncertain = True", "pass"),
+    mutant("absent runs are not missed", "move", "= runs[count:]", "= []"),
+    mutant(
+        "a move is saved as finished", "event_log", "place is None or self._move is None", "True"
+    ),
+    # --- staleness
+    mutant(
+        "a heartbeat confirms the state without a snapshot",
+        "synchroniser",
+        "self._snapshot.due is not None or self._is_publisher_stale",
+        "self._is_publisher_stale",
+    ),
+    mutant(
+        "a member without a director is current",
+        "synchroniser",
+        "message.positions.stale is True",
+        "False",
+    ),
+    mutant(
+        "a client is current during a replay",
+        "synchroniser",
+        " or (self.is_stale and self._events.is_replaying)",
+        "",
     ),
 )
 

@@ -13,11 +13,15 @@ from supvisors.domain.model import ProcessFacts
 from supvisors.wire import WireError, body_as_dict, header_of
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import (
+    Current,
     Event,
+    ForeignCursor,
     Gap,
     Joined,
+    Lost,
     Missed,
     Output,
+    Stale,
     Status,
     Subscribe,
     Unsubscribe,
@@ -50,13 +54,15 @@ def as_json(output: Output) -> Json:
             return {"subscribe": topic.decode()}
         case Unsubscribe(topic):
             return {"unsubscribe": topic.decode()}
-        case Joined():
-            return {"joined": True}
+        case Joined() | Stale() | Current():
+            return {type(output).__name__.lower(): True}
+        case ForeignCursor():
+            return {"foreign_cursor": True}
         case Status(body, facts, t):
             entry = {"status": header_of(body), "body": body_as_dict(body)}
             return {**entry, "facts": facts_as_json(facts), "t": t}
-        case Event(body, source, facts, t):
-            happened: Json = {"event": body_as_dict(body), "id": list(source)}
+        case Event(body, source, facts, t) | Lost(body, source, facts, t):
+            happened: Json = {type(output).__name__.lower(): body_as_dict(body), "id": list(source)}
             return {**happened, "facts": facts_as_json(facts), "t": t}
         case Vanished(application, process):
             return {"removed": {"application": application, "process": process}}

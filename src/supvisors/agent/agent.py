@@ -67,6 +67,7 @@ from supvisors.core.protocol.outputs import (
     Output,
     Persist,
     PersistRules,
+    PublishLoss,
     RosterChanged,
     RunLocal,
     SaveTable,
@@ -216,6 +217,10 @@ class Agent:
         self._alarm_saver = BackgroundSaver(settings.state_dir, ALARMS, log)
         self._alarms = Alarms(events, self._alarm_saver)
         self._router = self._make_router(event_store)
+        events.describe_with(
+            lambda: self._router.relayed_cluster_id() or self._core.cluster_id,
+            self._router.is_stale,
+        )
         self._machine = OwnMachine(peers.liveness.secret, settings)
         self._table_writer: TableWriter | None = None
         if settings.state_dir is not None:
@@ -338,11 +343,10 @@ class Agent:
             case _ if isinstance(output, EventOutput):
                 self._router.publish(output)
                 self._control_socket.changed()
+            case PublishLoss(lost):
+                self._router.publish_loss(lost)
             case LogEntry():
-                self._log.write(output.level, output.reason, output.facts)
-                self._events.history.add(output)
-                if output.level != "debug":
-                    self._control_socket.changed()
+                self._write_log(output)
             case _ if isinstance(output, Persist):
                 self._persist(output)
             case SaveTable(saved):
@@ -358,6 +362,12 @@ class Agent:
                 self._commands.complete(output)
             case _:
                 self._peers.perform(output)
+
+    def _write_log(self, entry: LogEntry) -> None:
+        self._log.write(entry.level, entry.reason, entry.facts)
+        self._events.history.add(entry)
+        if entry.level != "debug":
+            self._control_socket.changed()
 
     def _instruct(self, instructions: Instructions) -> None:
         self._link.instruct(instructions)

@@ -12,9 +12,18 @@ from supvisors.api.control_socket import ClusterSummary, NatsMetrics
 from supvisors.api.results import ClusterBody
 from supvisors.bus import ResponseCallback
 from supvisors.core import ClusterView
-from supvisors.core.protocol.outputs import EventOutput
+from supvisors.core.protocol.messages import HostLost
+from supvisors.core.protocol.outputs import EventOutput, Publish
+from supvisors.domain.model import (
+    PRESENT_STATES,
+    CauseCode,
+    ProcessEvent,
+    ProcessFacts,
+    ProcessState,
+)
 from supvisors.domain.notice import Notice
 from supvisors.publisher.service import EventService
+from supvisors.wire.dialect2 import LOST_SUFFIX
 
 
 class Router:
@@ -39,6 +48,28 @@ class Router:
     def publish(self, output: EventOutput) -> None:
         """Publish an event or status to this host's clients."""
         self._events.publish(output)
+
+    def publish_loss(self, lost: HostLost) -> None:
+        """Publish a record for each process that was alive on a lost host.
+
+        The IDs follow from the master's record alone, so they are the same on every host.
+        """
+        address = lost.address
+        reason = f"host {address} stopped responding"
+        facts = ProcessFacts(reason=reason, cause=CauseCode.HOST_LOST.value)
+        now_s = lost.at_ns // 1_000_000_000
+        present = (info for info in lost.processes if info.state in PRESENT_STATES)
+        for number, info in enumerate(present, 1):
+            body = ProcessEvent(info.group, info.name, ProcessState.FATAL, True, now_s, 0, address)
+            self.publish(Publish(body, (address + LOST_SUFFIX, str(lost.at_ns), number), facts))
+
+    def is_stale(self) -> bool:
+        """Return whether this host is a member that receives no updates from a director."""
+        return False
+
+    def relayed_cluster_id(self) -> str:
+        """Return the cluster's ID as a member has received it from a director, or ''."""
+        return ""
 
     def run(self, call: Invocation) -> None:
         """Start a command that was received on this host."""

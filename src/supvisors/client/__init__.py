@@ -12,42 +12,89 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from supvisors.client.eventsocket import Curve
-    from supvisors.client.stream import EventStream, connect
+    from supvisors.client.stream import EventStream, StreamEvent, connect
+    from supvisors.domain.model import (
+        AddressState,
+        AddressStatus,
+        AlarmState,
+        AlarmStatus,
+        ApplicationState,
+        ApplicationStatus,
+        Body,
+        CauseCode,
+        HealthState,
+        HealthStatus,
+        ProcessEvent,
+        ProcessFacts,
+        ProcessState,
+        ProcessStatus,
+        SupvisorsState,
+        SupvisorsStatus,
+    )
     from supvisors.wire.sync.cluster import Cluster
-    from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
+    from supvisors.wire.sync.outputs import (
+        Current,
+        Event,
+        Gap,
+        Lost,
+        Missed,
+        Stale,
+        Status,
+        Vanished,
+    )
+    from supvisors.wire.sync.watermarks import CursorError
 
 __all__ = [
+    "AddressState",
+    "AddressStatus",
+    "AlarmState",
+    "AlarmStatus",
+    "ApplicationState",
+    "ApplicationStatus",
+    "Body",
+    "CauseCode",
     "Cluster",
+    "Current",
+    "CursorError",
     "Curve",
     "Event",
     "EventStream",
     "Gap",
+    "HealthState",
+    "HealthStatus",
+    "Lost",
     "Missed",
+    "ProcessEvent",
+    "ProcessFacts",
+    "ProcessState",
+    "ProcessStatus",
+    "Stale",
     "Status",
+    "StreamEvent",
+    "SupvisorsState",
+    "SupvisorsStatus",
     "Vanished",
     "connect",
 ]
 
-#: The module that defines each public name. It is imported on first use, because every subcommand
-#: of the command line imports this package, and most of them need neither asyncio nor ZeroMQ.
-_MODULES: Final = {
-    "Cluster": "supvisors.wire.sync.cluster",
-    "Curve": "supvisors.client.eventsocket",
-    "Event": "supvisors.wire.sync.outputs",
-    "EventStream": "supvisors.client.stream",
-    "Gap": "supvisors.wire.sync.outputs",
-    "Missed": "supvisors.wire.sync.outputs",
-    "Status": "supvisors.wire.sync.outputs",
-    "Vanished": "supvisors.wire.sync.outputs",
-    "connect": "supvisors.client.stream",
-}
+#: The modules that define the public names. They are imported on first use, because every
+#: subcommand of the command line imports this package, and most need neither asyncio nor ZeroMQ.
+_MODULES: Final = (
+    "supvisors.domain.model",
+    "supvisors.wire.sync.outputs",
+    "supvisors.wire.sync.watermarks",
+    "supvisors.wire.sync.cluster",
+    "supvisors.client.eventsocket",
+    "supvisors.client.stream",
+)
 
 if not TYPE_CHECKING:  # a type checker would otherwise accept any attribute of this package
 
     def __getattr__(name: str) -> object:
-        if name not in _MODULES:
+        if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(import_module(_MODULES[name]), name)
+        modules = map(import_module, _MODULES)
+        return next(getattr(module, name) for module in modules if hasattr(module, name))
 
     def __dir__() -> list[str]:
-        return sorted({*globals(), *_MODULES})
+        return sorted({*globals(), *__all__})

@@ -20,7 +20,18 @@ from supvisors.domain.model import (
 )
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
-from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
+from supvisors.wire.sync.outputs import (
+    Current,
+    Event,
+    Gap,
+    Joined,
+    Lost,
+    Missed,
+    Notification,
+    Stale,
+    Status,
+    Vanished,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +66,7 @@ class EventFilter:
     def matches(self, notification: Notification) -> bool:
         """Return whether a notification meets the criteria."""
         match notification:
-            case Joined():
+            case Joined() | Stale() | Current():
                 return True
             case Gap(header):
                 return header in self.headers or header not in HEADERS
@@ -79,7 +90,7 @@ def as_set(names: str | Collection[str] | None) -> frozenset[str] | None:
     return frozenset([names] if isinstance(names, str) else names)
 
 
-def _header_of(notification: Status | Event | Vanished) -> str:
+def _header_of(notification: Status | Event | Lost | Vanished) -> str:
     if isinstance(notification, Vanished):
         return "process" if notification.process else "application"
     return notification.header
@@ -92,7 +103,7 @@ def _is_one_of(about: _About, processes: Collection[str]) -> bool:
     return any(name in processes for name in names)
 
 
-def _about(notification: Status | Event | Vanished) -> _About:
+def _about(notification: Status | Event | Lost | Vanished) -> _About:
     if isinstance(notification, Vanished):
         return _About(notification.application, notification.process)
     match notification.body:

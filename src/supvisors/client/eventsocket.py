@@ -310,9 +310,11 @@ class EventSubscriber(Subscriptions):
                 try:
                     frames = sub.recv_multipart(zmq.NOBLOCK)
                 except zmq.Again:
-                    if wake_reader.fileno() in dict(poller.poll(timeout_ms())):
+                    ready = dict(poller.poll(timeout_ms()))
+                    if wake_reader.fileno() in ready:
                         wake_reader.recv(4096)
-                    yield None
+                    if sub not in ready:
+                        yield None
                 else:
                     yield frames
 

@@ -19,7 +19,18 @@ from supvisors.client.eventsocket import LOCALHOST, Curve, connected, endpoint_o
 from supvisors.client.sync_session import SyncSession
 from supvisors.wire import HEADERS, WireError
 from supvisors.wire.sync.cluster import Cluster
-from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
+from supvisors.wire.sync.outputs import (
+    Current,
+    Event,
+    Gap,
+    Joined,
+    Lost,
+    Missed,
+    Notification,
+    Stale,
+    Status,
+    Vanished,
+)
 
 #: With this many unread notifications, the stream stops reading and updating the cluster state.
 WAITING_MAX: Final = 100_000
@@ -27,7 +38,7 @@ WAITING_MAX: Final = 100_000
 BATCH: Final = 100
 
 #: The types of the items that a stream yields.
-StreamEvent = Status | Event | Vanished | Gap | Missed
+StreamEvent = Status | Event | Lost | Vanished | Gap | Missed | Stale | Current
 Since = datetime | timedelta | float
 
 
@@ -39,11 +50,14 @@ class EventStream:
 
     - `Status`: a new status in `body`. For a process, `facts` has details such as the exit code.
     - `Event`: a process changed state on one host. It has `body`, `facts` and a unique `id`.
+    - `Lost`: a process was lost with its host. It has the same attributes as `Event`.
     - `Vanished`: an application or a process was removed.
     - `Gap`: published messages were lost and cannot be recovered.
     - `Missed`: process events of one host were lost and cannot be recovered.
+    - `Stale`, `Current`: the state may be out of date, or is up to date again.
 
-    Each item has a `header`. Only one task may iterate at a time.
+    Each item has a `header`. Only one task may iterate at a time. Iterating raises `CursorError` if
+    the cursor belongs to another cluster.
     """
 
     def __init__(
@@ -89,6 +103,16 @@ class EventStream:
         return self._session.cursor
 
     @property
+    def previous_cursor(self) -> str | None:
+        """The cursor before the last yielded item. Save it if handling the item has failed."""
+        return self._session.previous_cursor
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether `cluster` may be out of date, for example because the agent does not respond."""
+        return self._session.is_stale
+
+    @property
     def refused(self) -> int:
         """The number of malformed messages that were dropped."""
         return self._malformed_count
@@ -127,11 +151,11 @@ class EventStream:
             if not isinstance(notification, Joined) and self._filter.matches(notification):
                 return notification
 
-    async def history(self) -> AsyncIterator[Event | Gap | Missed]:
+    async def history(self) -> AsyncIterator[Event | Lost | Gap | Missed]:
         """Yield the past events that `since` or `cursor` requested, and then stop."""
         while self._socket is not None:
             notification = self._session.pop_notification()
-            if isinstance(notification, Event | Gap | Missed) and self._filter.matches(
+            if isinstance(notification, Event | Lost | Gap | Missed) and self._filter.matches(
                 notification
             ):
                 yield notification
@@ -180,13 +204,20 @@ class EventStream:
         self._read()
 
     def _schedule_timer(self) -> None:
-        """Schedule a read for the time at which the next request to the agent is due."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        """Schedule a read for the time at which a request or the check for staleness is due."""
         due_s = self._session.due_s
-        if due_s is not None and self._loop is not None:
-            self._timer = self._loop.call_later(due_s, self._read)
+        if due_s is None or self._loop is None:
+            return
+        when_s = self._loop.time() + due_s
+        if self._timer is not None:
+            if self._timer.when() <= when_s:  # most messages only postpone the check
+                return
+            self._timer.cancel()
+        self._timer = self._loop.call_at(when_s, self._on_timer)
+
+    def _on_timer(self) -> None:
+        self._timer = None
+        self._read()
 
     def _set_topic(self, option: int, topic: bytes) -> None:
         assert self._socket is not None
@@ -235,6 +266,7 @@ def connect(
         curve: the keys for a connection to another host.
 
     Raises:
+        CursorError: the cursor is damaged.
         ValueError: an argument is invalid, or two arguments cannot be combined.
     """
     unknown = sorted(set(headers) - set(HEADERS))

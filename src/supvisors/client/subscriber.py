@@ -26,6 +26,7 @@ from supvisors.base.plain_text import json_text
 from supvisors.client.event_filter import EventFilter
 from supvisors.client.eventsocket import LOCALHOST, Curve, EventSubscriber, Subscriptions
 from supvisors.client.sync_session import SyncSession
+from supvisors.domain.model import ProcessFacts
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
     ALARM_STATUS_HEADER,
@@ -37,7 +38,19 @@ from supvisors.utils import (
 )
 from supvisors.wire import HEADERS
 from supvisors.wire.sync.cluster import Cluster
-from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
+from supvisors.wire.sync.outputs import (
+    Current,
+    Event,
+    Gap,
+    Joined,
+    Lost,
+    Missed,
+    Notification,
+    Stale,
+    Status,
+    Vanished,
+)
+from supvisors.wire.sync.watermarks import CursorError
 
 __all__ = ["EventSubscriber", "SupvisorsEventInterface", "create_logger", "zmq"]
 
@@ -135,9 +148,9 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     With `synchronised=True`, the client keeps the current state in `cluster`. It calls
     `on_snapshot` once, and then reports each change in order. After an agent restart or lost
     messages, it fetches the state again and reports the differences through the same methods.
-    `on_gap` and `on_missed` report anything that cannot be recovered. In this mode the
-    `subscribe_…` methods only select the callbacks; if you call none of them, all callbacks are
-    called.
+    `on_gap` and `on_missed` report anything that cannot be recovered, and `on_stale` that the
+    state may be out of date. In this mode the `subscribe_…` methods only select the callbacks; if
+    you call none of them, all callbacks are called.
 
     Args:
         zmq_context: a context that the caller owns, and may terminate after `stop()`.
@@ -153,9 +166,14 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         logger: the reference to the logger.
         subscriber: the wrapper of the ZeroMQ socket connected to Supvisors.
         stop_event: when set, breaks the loop of the thread within `_Poll_timeout`.
+        facts: in a synchronised client's callback about a process, details such as the exit code
+            and the cause. Otherwise None.
+        event_id: in a synchronised client's `on_process_event` and `on_lost`, the unique ID of the
+            event. Otherwise None.
 
     Raises:
-        ValueError: `event_port`, `host` or `cursor` is invalid.
+        CursorError: `cursor` is damaged.
+        ValueError: `event_port` or `host` is invalid.
 
     The specification of the event interface defines this class in its section "Python Client".
     """
@@ -193,6 +211,10 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self._received = 0
         self._malformed_counts = dict.fromkeys(wire.Reason, 0)
         self._callback_errors = 0
+        self.facts: ProcessFacts | None = None
+        self.event_id: tuple[str, str, int] | None = None
+        self._has_failed_event = False
+        self._failed_cursor: str | None = None
 
     @property
     def cluster(self) -> Cluster:
@@ -207,9 +229,18 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     def cursor(self) -> str | None:
         """A string that a later client can use to resume after the most recent callback.
 
-        It is None before the first snapshot, and if the agent does not store past events.
+        Inside a callback, it includes the current event. Once the callback for an event has raised
+        an exception, it stays before that event. It is None before the first snapshot, and if the
+        agent does not store past events.
         """
+        if self._has_failed_event:
+            return self._failed_cursor
         return self._session.cursor if self._session is not None else None
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether a synchronised client's `cluster` may be out of date."""
+        return self._session is not None and self._session.is_stale
 
     @property
     def received(self) -> int:
@@ -268,6 +299,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             with closing(self.subscriber.messages(self._should_stop, self._wait_ms)) as messages:
                 for frames in messages:
                     self._handle(frames)
+        except CursorError as error:
+            self._call("on_cursor_error", error)
         except zmq.ContextTerminated:
             self.logger.info("the event client stops because its ZeroMQ context was terminated")
         finally:
@@ -318,6 +351,26 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             process: '' if the whole application was removed.
         """
         self._print_and_log("removed", {"application": application, "process": process})
+
+    def on_lost(self, data: dict[str, Any]) -> None:
+        """Print and log that a process was lost with its host. Synchronised mode only.
+
+        Args:
+            data: a Process Event message with the lost host and the state FATAL.
+        """
+        self._print_and_log("lost", data)
+
+    def on_stale(self) -> None:
+        """Print and log that `cluster` may be out of date. Synchronised mode only."""
+        self._print_and_log("stale", {})
+
+    def on_current(self) -> None:
+        """Print and log that the client has caught up after `on_stale`."""
+        self._print_and_log("current", {})
+
+    def on_cursor_error(self, error: CursorError) -> None:
+        """Log that the initial cursor belongs to another cluster. The thread then ends."""
+        self.logger.error("the event client stops: %s", error)
 
     def on_gap(self, header: str, first: int, last: int) -> None:
         """Print and log a range of messages that cannot be recovered. Synchronised mode only.
@@ -385,17 +438,41 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         if not self.subscriber.matches(notification):
             return
         self._received += 1
+        errors = self._callback_errors
+        self.facts = getattr(notification, "facts", None)
+        self.event_id = getattr(notification, "id", None)
+        self._call_for(notification)
+        self.facts = None
+        self.event_id = None
+        if self._callback_errors > errors and isinstance(notification, Event | Lost | Missed):
+            self._hold_cursor()
+
+    def _hold_cursor(self) -> None:
+        """Keep `cursor` before the first event whose callback has failed."""
+        assert self._session is not None
+        if not self._has_failed_event:
+            self._failed_cursor = self._session.previous_cursor
+            self._has_failed_event = True
+            self.logger.warning("the cursor stays before this event, so that you can resume there")
+
+    def _call_for(self, notification: Notification) -> None:
         match notification:
             case Joined():
                 self._call("on_snapshot", self.cluster)
             case Status(body) | Event(body):
                 self._call(CALLBACKS[notification.header], wire.body_as_dict(body))
+            case Lost(body):
+                self._call("on_lost", wire.body_as_dict(body))
             case Vanished(application, process):
                 self._call("on_removed", application, process)
             case Gap(header, first, last):
                 self._call("on_gap", header, first, last)
             case Missed(address, boot, first, last):
                 self._call("on_missed", address, boot, first, last)
+            case Stale():
+                self._call("on_stale")
+            case Current():
+                self._call("on_current")
 
     def _call(self, callback: str, *arguments: Any) -> None:
         try:

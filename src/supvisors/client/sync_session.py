@@ -15,18 +15,29 @@ import zmq
 
 from supvisors.wire import HEADERS, WireError
 from supvisors.wire.sync.cluster import Cluster
-from supvisors.wire.sync.outputs import Event, Missed, Notification, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.outputs import (
+    Event,
+    ForeignCursor,
+    Lost,
+    Missed,
+    Notification,
+    Output,
+    Subscribe,
+    Unsubscribe,
+)
 from supvisors.wire.sync.synchroniser import Synchroniser
-from supvisors.wire.sync.watermarks import Cursor, DeliveredCursor
+from supvisors.wire.sync.watermarks import Cursor, CursorError, DeliveredCursor
 
 
 @dataclass(frozen=True, slots=True)
 class _Checkpoint:
     """A queue entry that advances the resume position once earlier entries are delivered."""
 
-    position: tuple[str, int] | None
-    delivered: int
+    place: Cursor | None
     sources: tuple[tuple[str, str, int], ...] = ()
+
+
+_Entry = Notification | ForeignCursor | _Checkpoint
 
 
 class SyncSession:
@@ -41,7 +52,8 @@ class SyncSession:
         ago_ms: replay the events of the last `ago_ms` ms, by the publisher's clock.
 
     Raises:
-        ValueError: the cursor is invalid, or the arguments cannot be combined.
+        CursorError: the cursor is damaged.
+        ValueError: the arguments cannot be combined.
     """
 
     def __init__(
@@ -55,11 +67,12 @@ class SyncSession:
     ) -> None:
         begin = None if cursor is None else Cursor.decode(cursor)
         self._synchroniser = Synchroniser(secrets.token_hex(8), headers, begin, since_ms, ago_ms)
-        self._delivered = DeliveredCursor(begin)
-        self._last_checkpoint = _Checkpoint(
-            self._synchroniser.position, self._synchroniser.delivered
-        )
-        self._waiting: deque[Notification | _Checkpoint] = deque()
+        #: The position before the last notification, and the entries that were taken since.
+        self._delivered = DeliveredCursor(begin, begin.high if begin else None)
+        self._taken: tuple[_Entry, ...] = ()
+        self._last_checkpoint = _Checkpoint(self._synchroniser.place)
+        self._last_position = self._synchroniser.position
+        self._waiting: deque[_Entry] = deque()
         self._set_option = set_option
         self._on_malformed = on_malformed
 
@@ -74,8 +87,20 @@ class SyncSession:
 
         It is None if the agent does not store past events.
         """
-        cursor = self._delivered.cursor
-        return None if cursor is None else cursor.encode()
+        taken = self._taken  # read first, because the client's thread may take the next entry
+        delivered = self._delivered.copy()
+        _advance(delivered, taken)
+        return _encoded(delivered)
+
+    @property
+    def previous_cursor(self) -> str | None:
+        """The position to resume from in order to receive the last notification again."""
+        return _encoded(self._delivered)
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether the cluster state may be out of date."""
+        return self._synchroniser.is_stale
 
     @property
     def is_replaying(self) -> bool:
@@ -84,8 +109,8 @@ class SyncSession:
 
     @property
     def due_s(self) -> float | None:
-        """The number of seconds until `wake` must be called, or None if no request is pending."""
-        deadline = self._synchroniser.deadline
+        """The number of seconds until `wake` must be called, or None if there is no need."""
+        deadline = self._synchroniser.wake_at
         return None if deadline is None else max(0.0, deadline - time.monotonic())
 
     @property
@@ -98,7 +123,7 @@ class SyncSession:
         self._apply(self._synchroniser.start(time.monotonic()))
 
     def wake(self) -> None:
-        """Send the snapshot and replay requests that are due. Safe to call at any time."""
+        """Send the requests that are due, and check for staleness. Read waiting messages first."""
         self._apply(self._synchroniser.wake(time.monotonic()))
 
     def handle(self, frames: Sequence[bytes]) -> None:
@@ -111,36 +136,37 @@ class SyncSession:
         self._apply(outputs)
 
     def pop_notification(self) -> Notification | None:
-        """Remove and return the next notification, or return None if the queue is empty."""
-        self._apply_checkpoints()
+        """Remove and return the next notification, or return None if the queue is empty.
+
+        Raises:
+            CursorError: the initial cursor belongs to another cluster.
+        """
+        self._take_checkpoints()
+        _advance(self._delivered, self._taken)
+        self._taken = ()
         if not self._waiting:
             return None
-        item = self._waiting.popleft()
+        item = self._waiting[0]
         assert not isinstance(item, _Checkpoint)
-        match item:
-            case Event(id=source, record=record):
-                self._delivered.advance(source, record)
-            case Missed(address, boot, last=last):
-                self._delivered.advance((address, boot, last), None)
+        if isinstance(item, ForeignCursor):
+            raise CursorError(
+                "invalid cursor: the saved position in the event stream belongs to another "
+                "cluster. Hint: check the host and the port, or start without a cursor"
+            )
+        self._taken = (self._waiting.popleft(),)
         # Also apply the checkpoints that follow this item. A client that saves its cursor on
         # `Joined` or on a gap then neither misses later events nor receives the gap again.
-        self._apply_checkpoints()
+        self._take_checkpoints()
         return item
 
-    def _apply_checkpoints(self) -> None:
-        """Remove the position markers at the head of the queue, and advance the resume position."""
-        while self._waiting and isinstance(checkpoint := self._waiting[0], _Checkpoint):
-            for source in checkpoint.sources:
-                self._delivered.advance(source, None)
-            self._delivered.move_to(checkpoint.position, checkpoint.delivered)
-            self._waiting.popleft()
+    def _take_checkpoints(self) -> None:
+        while self._waiting and isinstance(self._waiting[0], _Checkpoint):
+            self._taken += (self._waiting.popleft(),)
 
     def _apply(self, outputs: Sequence[Output]) -> None:
-        if (
-            self._last_checkpoint.position is None
-            and (beginning := self._synchroniser.beginning) is not None
-        ):
-            self._add_checkpoint(_Checkpoint(beginning, beginning[1]))
+        if self._last_checkpoint.place is None and (beginning := self._synchroniser.beginning):
+            self._last_position = beginning.journal, beginning.seq
+            self._add_checkpoint(_Checkpoint(beginning))
         for output in outputs:
             match output:
                 case Subscribe(topic):
@@ -152,16 +178,30 @@ class SyncSession:
         # A final event advances the cursor by itself, so it needs no checkpoint.
         last = outputs[-1] if outputs else None
         advanced = tuple(self._synchroniser.pop_advanced_sources())
-        is_covered_by_event = (
-            isinstance(last, Event)
-            and self._synchroniser.position == self._last_checkpoint.position
-        )
-        if advanced or not is_covered_by_event:
-            self._add_checkpoint(
-                _Checkpoint(self._synchroniser.position, self._synchroniser.delivered, advanced)
-            )
+        position = self._synchroniser.position
+        if advanced or not isinstance(last, Event) or position != self._last_position:
+            self._last_position = position
+            self._add_checkpoint(_Checkpoint(self._synchroniser.place, advanced))
 
     def _add_checkpoint(self, checkpoint: _Checkpoint) -> None:
         if checkpoint != self._last_checkpoint:
             self._last_checkpoint = checkpoint
             self._waiting.append(checkpoint)
+
+
+def _advance(cursor: DeliveredCursor, entries: Sequence[_Entry]) -> None:
+    for entry in entries:
+        match entry:
+            case Event() | Lost():
+                cursor.advance(entry.id, entry.record)
+            case Missed(address, boot, last=last):
+                cursor.advance((address, boot, last), None)
+            case _Checkpoint(place, sources):
+                for source in sources:
+                    cursor.advance(source, None)
+                cursor.move_to(place)
+
+
+def _encoded(delivered: DeliveredCursor) -> str | None:
+    cursor = delivered.cursor
+    return None if cursor is None else cursor.encode()

@@ -11,7 +11,7 @@ from typing import Any
 import zmq
 
 from supvisors.client.eventsocket import Curve, connected, set_topic
-from supvisors.wire.sync.outputs import Notification, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.outputs import ForeignCursor, Notification, Output, Subscribe, Unsubscribe
 from supvisors.wire.sync.synchroniser import Synchroniser
 
 
@@ -71,9 +71,9 @@ class SyncSocket:
         """
         return self._apply(self._synchroniser.receive(now_s, frames))
 
-    def wake(self, now_s: float) -> None:
-        """Send the snapshot and replay requests that are due at the synchroniser's `deadline`."""
-        self._apply(self._synchroniser.wake(now_s))
+    def wake(self, now_s: float) -> list[Notification]:
+        """Send the requests that are due, and return `Stale` if that is due."""
+        return self._apply(self._synchroniser.wake(now_s))
 
     def _apply(self, outputs: Iterable[Output]) -> list[Notification]:
         assert self.socket is not None, "the synchroniser is only used while the socket is open"
@@ -86,6 +86,8 @@ class SyncSocket:
                 case Unsubscribe(topic):
                     self._topics = [each for each in self._topics if each != topic]
                     set_topic(self.socket, zmq.UNSUBSCRIBE, topic)
+                case ForeignCursor():
+                    raise AssertionError("the cursors of these clients name no cluster")
                 case _:
                     notifications.append(output)
         return notifications

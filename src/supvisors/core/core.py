@@ -88,6 +88,7 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
+from supvisors.core.protocol.records import ClusterRecord
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.replication.streamed import StreamStore
@@ -433,6 +434,12 @@ class Core:
     def ips(self) -> dict[str, str]:
         """Return the IP address that each host has last reported."""
         return self._coordinator.ips()
+
+    @property
+    def cluster_id(self) -> str:
+        """The ID of the cluster for event clients, or '' if this host's table does not have it."""
+        record = self._coordinator.table.stored.get(ClusterRecord().key)
+        return f"{record.created_ns:x}" if isinstance(record, ClusterRecord) else ""
 
     @property
     def is_removed(self) -> bool:

@@ -188,8 +188,7 @@ class Journal:
         Args:
             count: the maximum number of records.
             after: a journal identity and a sequence number. The page starts after that record.
-            since_ms: the POSIX time at which the page starts if `after` is None. If `after` names
-                another journal, the response points to the first record since this time.
+            since_ms: the POSIX time at which the page starts if `after` is None.
         """
         identity, number = after or (None, None)
         self._pages.submit(

@@ -22,9 +22,12 @@ from supvisors.domain.notice import Notice
 from supvisors.journal.database import JournalRow
 from supvisors.journal.records import CorruptJournalError, JournalReader
 from supvisors.system.log import Log
+from supvisors.wire.dialect2 import Boot, Boots
 
 #: How long an exiting agent waits for a read in progress.
 CLOSE_TIMEOUT_S: Final = 5.0
+#: The hosts share this many entries of an index, so that it fits into one NATS message.
+INDEX_BOOTS_MAX: Final = 10_000
 
 Deliver = Callable[[Callable[[], None]], object]
 
@@ -39,6 +42,7 @@ class PageRead:
         records: JSON texts, each with one record or several separated by commas.
         next: the sequence number after which the next page starts; None on the last page.
         gone: set if the requested records are unavailable, to the sequence number to resume at.
+        boots: the journal's index, if the request named another journal.
     """
 
     identity: str
@@ -46,6 +50,7 @@ class PageRead:
     records: tuple[bytes, ...] = ()
     next: int | None = None
     gone: int | None = None
+    boots: Boots | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +60,7 @@ class PageRequest:
     Attributes:
         identity, after: a journal's identity and the sequence number after which the page starts.
             Both are None for a request by time.
-        since_ms: the POSIX start time, used if `after` is None or belongs to another journal.
+        since_ms: the POSIX start time, used if `after` is None.
         upto: the last sequence number at the time of the request.
         count: the maximum number of records.
         respond: receives the page in the event loop.
@@ -244,6 +249,18 @@ def _incarnation_page(
     return tuple(page)
 
 
+def _index(records: JournalReader, tail: JournalTail) -> Boots:
+    """Return the journal's index, including the events that are still in memory."""
+    index = {address: {run.id: run for run in runs} for address, runs in records.boots().items()}
+    for row in tail.waiting:
+        address, boot, number = row.source
+        runs = index.setdefault(address, {})
+        if boot not in runs or runs[boot].last < number:
+            runs[boot] = Boot(boot, number, row.t_ms, row.seq)
+    share = 1 + INDEX_BOOTS_MAX // max(1, len(index))
+    return {address: list(runs.values())[-share:] for address, runs in index.items()}
+
+
 def _page(records: JournalReader, tail: JournalTail, request: PageRequest) -> PageRead:
     first = records.first()
     after = request.after
@@ -253,9 +270,8 @@ def _page(records: JournalReader, tail: JournalTail, request: PageRequest) -> Pa
     else:
         is_covered = request.identity == tail.identity and first - 1 <= after <= request.upto
     if not is_covered:
-        can_use_time = request.since_ms > 0 and request.identity not in (None, tail.identity)
-        gone = records.first_since(request.since_ms) if can_use_time else first
-        return PageRead(tail.identity, tail.safe, gone=gone)
+        boots = None if request.identity in (None, tail.identity) else _index(records, tail)
+        return PageRead(tail.identity, tail.safe, gone=first, boots=boots)
     data, count, last = records.page(after, request.upto, request.count)
     page = [data] if count else []
     begin = bisect_right(tail.waiting, last, key=attrgetter("seq"))

@@ -18,8 +18,9 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec import convert
 
+from supvisors.system.clock import wall_clock_ms
 from supvisors.wire import WireError
-from supvisors.wire.dialect2 import Number
+from supvisors.wire.dialect2 import Boot, Boots, Number
 from supvisors.wire.dialect2_decode import count_records
 
 NAME: Final = "events.db"
@@ -241,6 +242,27 @@ class JournalReader:
                 (address, INCARNATIONS_MAX),
             )
             return convert(rows.fetchall(), list[tuple[str, int]])
+
+    def boots(self) -> Boots:
+        """Return the latest incarnations of each address, oldest first.
+
+        If the last record of an incarnation was deleted, its time is that of the oldest record.
+        """
+        found: Boots = {}
+        with as_corruption():
+            text = self._scalar(
+                "SELECT json_group_array(json_array(address, -age, boot, number, coalesce("
+                "(SELECT t FROM event WHERE seq >= rank ORDER BY seq LIMIT 1), ?), max(rank, 0))) "
+                "FROM (SELECT *, row_number() OVER (PARTITION BY address "
+                "ORDER BY rank DESC, rowid DESC) AS age FROM high) WHERE age <= ?",
+                *(wall_clock_ms(), INCARNATIONS_MAX),
+            )
+            rows = msgspec.json.decode(
+                text, type=list[tuple[str, int, str, Number, Number, Number]]
+            )
+        for row in sorted(rows):
+            found.setdefault(row[0], []).append(Boot(*row[2:]))
+        return found
 
     def history(self) -> list[HistoryEntry]:
         """Return the latest entries of the history, the oldest first."""

@@ -34,6 +34,7 @@ from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import dialect2
 from supvisors.wire.dialect2 import (
     LEFT_OUT,
+    LOST_SUFFIX,
     VERSION,
     Gone,
     Meta,
@@ -144,6 +145,13 @@ class Publisher:
         self._snapshots = SnapshotCache()
         self._sources = SourcePositions(journal.incarnations() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
+        self._cluster_id: Callable[[], str] = lambda: ""
+        self._is_stale: Callable[[], bool] = lambda: False
+
+    def describe_with(self, cluster_id: Callable[[], str], is_stale: Callable[[], bool]) -> None:
+        """Set the functions that return the cluster's ID, and whether the statuses are outdated."""
+        self._cluster_id = cluster_id
+        self._is_stale = is_stale
 
     def add_port(self, port: EventPort) -> None:
         """Publish on one more port, which this object closes."""
@@ -198,11 +206,13 @@ class Publisher:
         name, topic = _TOPICS[header]
         self._seqs[name] = self._seqs.get(name, 0) + 1
         record = store(t_ms, data) if store is not None else None
+        is_in_dialect1 = True
         if source is not None:
             self._sources.advance(source)
+            is_in_dialect1 = not source[0].endswith(LOST_SUFFIX)
         frames: list[bytes] = []
         for port in self.ports:
-            if port.wants(header):
+            if is_in_dialect1 and port.wants(header):
                 port.send((header, data))
             if port.wants(topic):
                 if not frames:
@@ -370,6 +380,7 @@ class Publisher:
                 live_from if is_last else None,
                 page.gone,
                 sources if is_last else LEFT_OUT,
+                LEFT_OUT if page.boots is None else page.boots,
             )
         frames = encode_page(pending.request.topic, meta, records)
         self.ports[pending.port].send(frames, copy=False)
@@ -379,7 +390,14 @@ class Publisher:
         safe = self._journal.safe if self._journal is not None else None
         position = Position(*safe) if safe is not None else None
         return Positions(
-            VERSION, self.stream, wall_clock_ms(), dict(self._seqs), position, sources or LEFT_OUT
+            VERSION,
+            self.stream,
+            wall_clock_ms(),
+            dict(self._seqs),
+            position,
+            sources or LEFT_OUT,
+            self._cluster_id() or LEFT_OUT,
+            self._is_stale() or LEFT_OUT,
         )
 
     def _publish_removal(self, body: Body, t_ms: int) -> None:

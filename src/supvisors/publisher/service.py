@@ -84,6 +84,7 @@ class EventService:
         self.availability = Availability(self._journal)
         self._publisher = Publisher(ports, self._journal)
         self.restore = self._publisher.restore
+        self.describe_with = self._publisher.describe_with
         self._relay: RelaySource | None = None
         self._held: HeldStatuses | None = None
         self._has_lost_address = False

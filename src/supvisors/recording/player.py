@@ -28,7 +28,7 @@ from supvisors.recording.format import RecordingEntry
 from supvisors.system.log import Log
 from supvisors.wire import HEADERS
 from supvisors.wire.requests import TOPICS
-from supvisors.wire.sync.outputs import Event, Status, Vanished
+from supvisors.wire.sync.outputs import Event, Lost, Status, Vanished
 
 #: Playback starts after this time even if no client has subscribed.
 CLIENT_WAIT_S: Final = 3.0
@@ -160,7 +160,7 @@ def _output(entry: RecordingEntry) -> Iterator[tuple[int, Publish]]:
     match entry.item:
         case Status(body, facts):
             yield entry.at_ms, Publish(body, facts=facts)
-        case Event(body, source, facts):
+        case Event(body, source, facts) | Lost(body, source, facts):
             yield entry.at_ms, Publish(body, source, facts)
 
 

@@ -16,7 +16,6 @@ import msgspec
 from supvisors.base.files import UnreadableFileError, read_whole
 from supvisors.core.protocol.messages import (
     Absence,
-    Checkpoint,
     Fence,
     HostLost,
     LastKnown,
@@ -34,7 +33,6 @@ Record = TypeVar(
     DesiredState,
     Absence,
     RosterEntry,
-    Checkpoint,
     Instructions,
     HostLost,
     LastKnown,
@@ -135,12 +133,6 @@ INSTRUCTIONS: Final = RecordKind(
     Instructions,
     "autostart may start programs that an operator has stopped",
     "Restart the agent, which writes the file again",
-)
-CHECKPOINTS: Final = RecordKind(
-    "checkpoints",
-    Checkpoint,
-    "an event client that reconnects may receive old events again",
-    "Restart disconnected clients without their saved positions in the event stream (cursors)",
 )
 LAST_KNOWN: Final = RecordKind(
     "last_known",

@@ -6,7 +6,7 @@ The decoder is in `dialect2_decode.py`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
 
@@ -31,6 +31,26 @@ SourceId = tuple[str, str, Number]
 Sources = dict[str, tuple[str, Number]]
 #: The value of a field that is omitted from the JSON.
 LEFT_OUT: Final = msgspec.UNSET
+#: Follows the address in the ID of a record about a process that was lost with its host.
+LOST_SUFFIX: Final = "/lost"
+
+
+class Boot(NamedTuple):
+    """One run of a supervisord in a journal's index.
+
+    Attributes:
+        last: the number of its last event, whether or not the journal has that event.
+        t, record: the publication time (Unix time in ms) and the number of its last record.
+    """
+
+    id: str
+    last: Number
+    t: Number
+    record: Number
+
+
+#: The index of a journal: for each address, the latest runs of its supervisord, oldest first.
+Boots = dict[str, list[Boot]]
 
 
 def check_facts(facts: ProcessFacts | None) -> None:
@@ -91,6 +111,8 @@ class Positions(msgspec.Struct, frozen=True):
             `health` and `alarm` are left out instead of being 0.
         journal: None if the publisher has no journal.
         sources: the last event of each address. A heartbeat lists only recently active addresses.
+        cluster: the ID of the cluster, once the publisher knows it.
+        stale: set by a member that receives no updates from a director.
     """
 
     v: Version
@@ -99,6 +121,8 @@ class Positions(msgspec.Struct, frozen=True):
     seqs: dict[str, Number]
     journal: Position | None = None
     sources: Sources | msgspec.UnsetType = LEFT_OUT
+    cluster: Identity | msgspec.UnsetType = LEFT_OUT
+    stale: bool | msgspec.UnsetType = LEFT_OUT
 
 
 class PageMeta(msgspec.Struct, frozen=True):
@@ -112,6 +136,7 @@ class PageMeta(msgspec.Struct, frozen=True):
         gone: set on an empty page if the requested records are no longer available. It is the
             number of the oldest available record.
         sources: on the last page, as in `Positions`, covering the events before `live_from`.
+        boots: the journal's index, if `gone` is set because the request named another journal.
     """
 
     v: Version
@@ -122,6 +147,7 @@ class PageMeta(msgspec.Struct, frozen=True):
     live_from: Number | None = None
     gone: Number | None = None
     sources: Sources | msgspec.UnsetType = LEFT_OUT
+    boots: Boots | msgspec.UnsetType = LEFT_OUT
 
 
 class Gone(msgspec.Struct, frozen=True):

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.relay import checkpoints, feed, follower
-from supvisors.agent.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
+from supvisors.agent.relay import feed, follower
 from supvisors.agent.relay.follower import OWN, FeedFollower
 from supvisors.agent.relay.messages import Follow, RunCommand
 from supvisors.agent.relay.mirror import ClusterMirror
@@ -19,7 +18,6 @@ from supvisors.agent.relay.service import RelayService
 from supvisors.api.control_socket import ClusterSummary, as_json
 from supvisors.bus import ResponseCallback
 from supvisors.core.cluster.directors import Standing
-from supvisors.core.protocol.messages import Checkpoint
 from supvisors.core.protocol.outputs import EventOutput, EventsBegin, Publish
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.view import ReachableDirector
@@ -95,8 +93,6 @@ class RelayCluster:
         self.has_clients = True
         self.requests = 0
         self.lose = 0
-        self.saved: list[tuple[Checkpoint, ...]] = []
-        passed = Checkpoints((), self.saved.append)
         self.mirror = ClusterMirror("m", lambda: NO_RULES, None)
         self.follower = FeedFollower(
             "m",
@@ -108,7 +104,6 @@ class RelayCluster:
             has_clients=lambda: self.has_clients,
             wants_summary=lambda: False,
             on_change=lambda: None,
-            checkpoints=passed,
             mirror=self.mirror,
             log=Log(),
         )
@@ -197,49 +192,51 @@ def test_restarted_director_delivers_the_missed_events(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("last", ["d1", ""])
-def test_cursor_resumes_by_timestamp_in_another_directors_journal(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last: str
+def test_cursor_of_another_journal_gets_the_index_of_the_director(
+    tmp_path: Path, last: str
 ) -> None:
-    monkeypatch.setattr(checkpoints, "MARGIN_MS", 0)
-
     async def scenario(cluster: RelayCluster) -> None:
-        cluster.publish_all(*(event(1, f"life-{number}") for number in range(6)))
-        d1 = cluster.sources["d1"].events
-        pages = list[PageRead | None]()
-        old_ms = wall_clock_ms()
-        await until(lambda: wall_clock_ms() > old_ms + 20)
-        await until(lambda: all((s.events.own_position or ("", 0))[1] == 6 for s in both(cluster)))
-        await cluster.follow("d1")
-        assert cluster.follower.safe == d1.own_position
-        cluster.sources["d2"].publish_all(event(2, "life-5"))
-        new_ms = wall_clock_ms()
-        await until(lambda: wall_clock_ms() > new_ms + 20)
+        cluster.publish_all(*(event(1, f"run-{number}") for number in range(6)))
         await cluster.follow(last)
         cursor = cluster.follower.safe
         await cluster.follow("d2")
+        pages = list[PageRead | None]()
         cluster.follower.read(pages.append, 10, after=cursor)
         await until(lambda: pages)
         assert pages[0] is not None
-        assert pages[0].gone == 7
-
-    def both(cluster: RelayCluster) -> list[Source]:
-        return [cluster.sources["d1"], cluster.sources["d2"]]
+        assert pages[0].boots is not None
+        runs = [(run.id, run.record) for run in pages[0].boots["far"] if run.last]
+        assert runs == [(f"run-{number}", number + 1) for number in range(6)]
 
     run_scenario(scenario, tmp_path)
 
 
-def test_checkpoints_are_bounded_persistent_and_never_underestimate_a_cursors_age() -> None:
-    saved: list[tuple[Checkpoint, ...]] = []
-    passed = Checkpoints((), saved.append)
-    for second in range(10_000):
-        passed.add("j1", second, second * 1000)
-    assert (len(saved), len(saved[-1]) <= CHECKPOINTS_MAX) == (10_000_000 // PERIOD_MS, True)
-    again = Checkpoints(saved[-1], saved.append)
-    ages_ms = {seq: again.age_ms("j1", seq, 10_000_000) or 0 for seq in range(0, 10_000, 7)}
-    assert all(age_ms >= (10_000 - seq) * 1000 + MARGIN_MS for seq, age_ms in ages_ms.items())
-    assert ages_ms[9996] <= PERIOD_MS + MARGIN_MS
-    assert again.age_ms("j2", 5, 10_000_000) is None
-    assert again.age_ms("j1", 9996, 1) is None  # the clock was set back
+def test_member_is_current_only_while_a_director_responds(tmp_path: Path) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        await cluster.follow("d1")
+        await until(lambda: cluster.follower.is_current)
+        cluster.lose = 1_000_000
+        await until(lambda: not cluster.follower.is_current)
+        cluster.lose = 0
+        await cluster.follow("")
+        assert not cluster.follower.is_current
+        await cluster.follow("d2")
+        await until(lambda: cluster.follower.is_current)
+
+    run_scenario(scenario, tmp_path)
+
+
+def test_switching_directors_delivers_the_first_loss_of_a_host(tmp_path: Path) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        await cluster.follow("d1")
+        lost = Publish(event(1).body, ("d1/lost", "1700", 1))
+        cluster.sources["d2"].publish_all(lost)
+        await cluster.follow("d2")
+        assert lost.source in [
+            each.source for each in cluster.outputs_seen if isinstance(each, Publish)
+        ]
+
+    run_scenario(scenario, tmp_path)
 
 
 def test_switching_to_a_lagging_director_repeats_no_events(tmp_path: Path) -> None:

@@ -72,6 +72,7 @@ class ClusterFeed:
         incarnations: the positions of the events that previous agents have published.
         is_partial: returns whether this agent lacks the reports of some hosts.
         alarms: returns the current alarms.
+        cluster_id: returns the ID of the cluster, or ''.
     """
 
     def __init__(
@@ -81,7 +82,9 @@ class ClusterFeed:
         incarnations: Incarnations,
         is_partial: Callable[[], bool],
         alarms: Callable[[], Raised] = lambda: None,
+        cluster_id: Callable[[], str] = lambda: "",
     ) -> None:
+        self._cluster_id = cluster_id
         self._is_partial = is_partial
         self._alarms = alarms
         self._journal = journal
@@ -184,6 +187,7 @@ class ClusterFeed:
             summary if summary is not follower.summary else None,
             follower.is_partial,
             alarms if alarms is not follower.alarms else None,
+            self._cluster_id(),
         )
         follower.incarnations = None
         follower.waiting = None

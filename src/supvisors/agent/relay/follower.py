@@ -17,7 +17,6 @@ from typing import Final
 
 import msgspec
 
-from supvisors.agent.relay.checkpoints import Checkpoints
 from supvisors.agent.relay.feed import KEEP_ALIVE_S
 from supvisors.agent.relay.messages import (
     Batch,
@@ -39,9 +38,9 @@ from supvisors.core.protocol.outputs import EventOutput
 from supvisors.core.view import ReachableDirector
 from supvisors.domain.model import SupvisorsState
 from supvisors.journal import PageRead
-from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
+from supvisors.wire.dialect2 import LOST_SUFFIX
 
 #: While a response is pending: the polling interval, the retry interval and the timeout.
 POLL_S: Final = 0.25
@@ -70,7 +69,6 @@ class FeedFollower:
     Args:
         address: the name of this host.
         tick_s: the interval between two heartbeats.
-        checkpoints: the checkpoints in the journals that were followed.
         mirror: decides which statuses of a feed are published.
         directors: returns the directors whose heartbeats are current.
         request: sends a JSON request to the named director, or to this agent if the name is ''.
@@ -85,6 +83,7 @@ class FeedFollower:
         is_ready: the snapshot of that feed has been published.
         safe: the identity and last committed position of that host's journal, or None.
         summary: the director's cluster summary, while an HTTP server needs it.
+        cluster_id: the ID of the cluster, or '' until a director has sent it.
     """
 
     def __init__(
@@ -93,7 +92,6 @@ class FeedFollower:
         director_names: Sequence[str],
         tick_s: float,
         *,
-        checkpoints: Checkpoints,
         mirror: ClusterMirror,
         directors: Callable[[], Sequence[ReachableDirector]],
         request: Callable[[str, bytes, ResponseCallback], None],
@@ -106,7 +104,6 @@ class FeedFollower:
     ) -> None:
         self._address = address
         self._tick_s = max(tick_s, 1.0)  # fast ticks do not speed up connecting to a director
-        self._checkpoints = checkpoints
         self._directors = directors
         self._request = request
         self._publish = publish
@@ -128,6 +125,8 @@ class FeedFollower:
         self.is_ready = False
         self.safe: tuple[str, int] | None = None
         self.summary: ClusterSummary | None = None
+        self.cluster_id = ""
+        self._batch_s = self._began_s
         self._task = start_task(self._run())
 
     def want(self) -> None:
@@ -138,6 +137,12 @@ class FeedFollower:
     def is_following(self) -> bool:
         """Whether this host is fetching the cluster's events, or is choosing their source."""
         return self._needed.is_set()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the published statuses are those of a director that is still responding."""
+        is_recent = self._loop.time() < self._batch_s + RETRY_S
+        return self.is_ready and self.source is not OWN and is_recent
 
     def director(self) -> ReachableDirector | None:
         """Return the director to send requests to, preferring the one that is followed.
@@ -177,22 +182,11 @@ class FeedFollower:
             page = decode(data, RelayedPage)
             if self.source is source:  # else the page may lack what was published meanwhile
                 records = bytes(page.records).strip()[1:-1]
-                found = (page.safe, (records,) if records else (), page.next, page.gone)
+                found = (page.safe, (records,) if records else (), page.next, page.gone, page.boots)
                 response(PageRead(page.identity, *found) if page.identity is not None else None)
 
         if source is not None:
-            since_ms = since_ms if after is None else self._cursor_time_ms(source, *after)
             self._request(source.name, as_json(ReplayPage(after, since_ms)), on_response)
-
-    def _cursor_time_ms(self, source: ReachableDirector, journal: str, seq: int) -> int:
-        """Convert a position in another host's event journal to a time on the clock of `source`.
-
-        Return 0 if the time is unknown.
-        """
-        now_ms = wall_clock_ms()
-        age_ms = self._checkpoints.age_ms(journal, seq, now_ms)
-        source_times_ms = (each.sent_ms for each in self._directors() if each.name == source.name)
-        return 0 if age_ms is None else max(0, next(source_times_ms, now_ms) - age_ms)
 
     def close(self) -> None:
         """Stop fetching events and statuses."""
@@ -264,9 +258,8 @@ class FeedFollower:
                 catches_up = True
             # A position covers all earlier events, so it is omitted while some are still queued.
             self.safe = batch.journal or self.safe
-            if batch.journal is not None:  # our own journal brings nothing new of other hosts
-                at_ms = self._checkpoints.last_ms if source is OWN else wall_clock_ms()
-                self._checkpoints.add(*batch.journal, at_ms)
+            self.cluster_id = batch.cluster_id or self.cluster_id
+            self._batch_s = self._loop.time()
             self.summary = None if source is OWN else batch.summary or self.summary
             self._on_alarms(batch.alarms)
             self._on_change()
@@ -290,7 +283,7 @@ class FeedFollower:
                 (i for i, (boot, _) in enumerate(feed_runs) if boot in published_runs), None
             )
             for boot, last in reversed(feed_runs[: None if since is None else since + 1]):
-                if recalls and published_runs:
+                if recalls and (published_runs or address.endswith(LOST_SUFFIX)):
                     await self._recall(source, address, boot, published_runs.get(boot, 0), last)
                 self._publish_item(FeedItem(source=(address, boot, last)))
 

@@ -29,6 +29,7 @@ from supvisors.domain.model import (
     ProcessStatus,
     SupvisorsStatus,
 )
+from supvisors.wire.dialect2 import Boots
 from supvisors.wire.requests import NUMBER_MAX
 
 Number = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
@@ -137,6 +138,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
         summary: the cluster summary, if it was requested and has changed.
         is_partial: the statuses lack the reports of some hosts; see `agent/relay/last_known.py`.
         alarms: set if they have changed.
+        cluster_id: the ID of the cluster, or '' if the director does not know it yet.
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")
@@ -148,6 +150,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     summary: ClusterSummary | None = None
     is_partial: bool = False
     alarms: Raised = None
+    cluster_id: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{0,32}\Z")] = ""
 
 
 class RelayedPage(msgspec.Struct, frozen=True):
@@ -158,6 +161,7 @@ class RelayedPage(msgspec.Struct, frozen=True):
     records: msgspec.Raw = msgspec.Raw(b"[]")
     next: int | None = None
     gone: int | None = None
+    boots: Boots | None = None
 
 
 _FIELDS: Final = {

@@ -15,7 +15,6 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
 from supvisors.agent.handlers.lookup import is_application
 from supvisors.agent.peers import PeerBus
-from supvisors.agent.relay.checkpoints import Checkpoints
 from supvisors.agent.relay.follower import FeedFollower
 from supvisors.agent.relay.last_known import completed
 from supvisors.agent.relay.member import MemberCommands
@@ -28,7 +27,7 @@ from supvisors.bus import ResponseCallback
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
-from supvisors.core.protocol.messages import PublishedEvent
+from supvisors.core.protocol.messages import HostLost, PublishedEvent
 from supvisors.core.protocol.outputs import EventOutput, EventsBegin, LogEntry, Publish
 from supvisors.domain.model import (
     PRESENT_STATES,
@@ -38,7 +37,7 @@ from supvisors.domain.notice import Notice, unwritable
 from supvisors.journal.outbox import EventOutbox
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
-from supvisors.storage.record_file import CHECKPOINTS, LAST_KNOWN
+from supvisors.storage.record_file import LAST_KNOWN
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 
@@ -88,6 +87,7 @@ class RelayRouter(Router):
             standing=core.standing,
             is_member=settings.is_member,
             alarms=lambda: alarms.raised if alarms.is_current else None,
+            cluster_id=lambda: core.cluster_id,
         )
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
@@ -95,7 +95,6 @@ class RelayRouter(Router):
         #: a heartbeat of this agent has been sent to a NATS server
         self._has_claimed_name = False
         self._stream_mark: PositionFile | None = None
-        self._checkpoint_saver = BackgroundSaver(settings.state_dir, CHECKPOINTS, log)
         self._known_saver = BackgroundSaver(settings.state_dir, LAST_KNOWN, log)
         saved = self._known_saver.load() if settings.is_member else ()
         self._has_saved_known = bool(saved)
@@ -130,7 +129,6 @@ class RelayRouter(Router):
             self._address,
             self._settings.directors,
             self._settings.tick_period_s,
-            checkpoints=Checkpoints(self._checkpoint_saver.load(), self._checkpoint_saver.save),
             mirror=self._mirror,
             directors=self._core.directors,
             request=self._request,
@@ -180,6 +178,17 @@ class RelayRouter(Router):
             body = output.body
             if source is not None and source[0] == self._address and isinstance(body, ProcessEvent):
                 self._outbox.add(source[1], PublishedEvent.of(source[2], body, output.facts))
+
+    def publish_loss(self, lost: HostLost) -> None:
+        """Publish the processes of a lost host, unless the clients get them from a director."""
+        if self._member is None:
+            super().publish_loss(lost)
+
+    def is_stale(self) -> bool:
+        return self._follower is not None and not self._follower.is_current
+
+    def relayed_cluster_id(self) -> str:
+        return self._follower.cluster_id if self._follower is not None else ""
 
     def run(self, call: Invocation) -> None:
         """Start a command that was received on this host. A member may forward it to a director."""
@@ -245,7 +254,7 @@ class RelayRouter(Router):
     def host_warnings(self) -> Sequence[Notice]:
         """Return the warnings about this host, which are shown on all hosts of the cluster."""
         behind = self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
-        found = [*behind, *self._checkpoint_saver.warnings(), *self._known_saver.warnings()]
+        found = [*behind, *self._known_saver.warnings()]
         if self._stream_mark is not None and self._stream_mark.error is not None:
             found.append(unwritable(self._stream_mark.path, self._stream_mark.error))
         return found
@@ -312,8 +321,13 @@ class RelayRouter(Router):
         """Release the router's resources. The event service stays open."""
         if self._member is not None:
             self._save_positions()
-        savers = self._checkpoint_saver, self._known_saver
-        for part in (self._outbox, self._follower, self._relay, self._stream_mark, *savers):
+        for part in (
+            self._outbox,
+            self._follower,
+            self._relay,
+            self._stream_mark,
+            self._known_saver,
+        ):
             if part is not None:
                 part.close()
 

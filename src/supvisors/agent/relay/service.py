@@ -132,6 +132,7 @@ class RelayService:
         standing: Callable[[str], Standing],
         is_member: bool = False,
         alarms: Callable[[], Raised] = lambda: None,
+        cluster_id: Callable[[], str] = lambda: "",
     ) -> None:
         self._address = address
         self._consoles = consoles
@@ -148,6 +149,7 @@ class RelayService:
             {host: runs for host, runs in journaled if host == address or not is_member},
             is_partial,
             alarms,
+            cluster_id,
         )
         self._feeds = Throttle(FEED_SHARE)
         self._queries = Throttle()
@@ -310,7 +312,8 @@ def _send_page(respond: ResponseCallback, page: PageRead | None) -> None:
         respond(as_json(RelayedPage()))
         return
     records = msgspec.Raw(b"[%b]" % b",".join(page.records))
-    respond(as_json(RelayedPage(page.identity, page.safe, records, page.next, page.gone)))
+    relayed = RelayedPage(page.identity, page.safe, records, page.next, page.gone, page.boots)
+    respond(as_json(relayed))
 
 
 def _reply(

@@ -28,8 +28,9 @@ from supvisors.cli.setup.event_port import (
     configured_event_port,
     curve_keys_of,
 )
+from supvisors.cli.show.event_stream import print_freshness
 from supvisors.cli.show.streaming import open_stream, streaming
-from supvisors.client import Status, connect
+from supvisors.client import Current, Stale, Status, connect
 from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
 from supvisors.recording.format import Recorder, RecordingEntry
@@ -73,6 +74,9 @@ def record(
                 recorder.write(RecordingEntry(0, Status(body, facts, now_ms)))
             started_s = time.monotonic()
             async for event in events:
+                if isinstance(event, Stale | Current):
+                    print_freshness(event)
+                    continue
                 recorder.write(
                     RecordingEntry(max(1, int((time.monotonic() - started_s) * 1000)), event)
                 )

@@ -13,9 +13,21 @@ from datetime import datetime, timedelta
 from supvisors.cli.errors import print_notice
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.streaming import open_stream, streaming
-from supvisors.client import Curve, Event, EventStream, Gap, Missed, Status, connect
+from supvisors.client import (
+    Current,
+    Curve,
+    Event,
+    EventStream,
+    Gap,
+    Lost,
+    Missed,
+    Stale,
+    Status,
+    connect,
+)
 from supvisors.client.errors import CommandError
 from supvisors.client.stream import StreamEvent
+from supvisors.domain.model import namespec
 
 #: Prints a status or an event.
 Emit = Callable[[Status | Event], None]
@@ -90,6 +102,12 @@ def _connected(query: EventQuery) -> EventStream:
     )
 
 
+def print_freshness(notification: Stale | Current) -> None:
+    """Report that the agent has stopped or resumed sending the state of the cluster."""
+    is_stale = isinstance(notification, Stale)
+    print_notice("no updates from the cluster; waiting" if is_stale else "receiving updates again")
+
+
 def _show(notification: StreamEvent, emit: Emit) -> int:
     """Print a notification, and return the number of events printed (0 or 1)."""
     match notification:
@@ -103,6 +121,10 @@ def _show(notification: StreamEvent, emit: Emit) -> int:
             print_notice(f"process event {first} from {address} was lost")
         case Missed(address, _, first, last):
             print_notice(f"process events {first} to {last} from {address} were lost")
+        case Lost(body):
+            print_notice(f"{namespec(body.group, body.name)} was lost with the host {body.address}")
+        case Stale() | Current():
+            print_freshness(notification)
         case Status() | Event():
             emit(notification)
             return 1

@@ -82,7 +82,7 @@ class PortReader:
         if not self.stream:
             return "connecting"
         if age_s <= STALE_S:
-            return LIVE
+            return "out of date" if self._machine.is_stale else LIVE
         return f"{'behind by' if self.is_behind else 'no updates for'} {age_text(age_s)}"
 
     def read(self) -> list[Notification]:

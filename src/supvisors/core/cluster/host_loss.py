@@ -18,7 +18,7 @@ from typing import Final
 
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.protocol.messages import HostLost, HostRecovered
-from supvisors.core.protocol.outputs import AppendRecord
+from supvisors.core.protocol.outputs import AppendRecord, PublishLoss
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
@@ -286,6 +286,8 @@ class HostLosses:
         return HostLost(peer.name, peer.incarnation, number, wall_ns, infos, left, peer.secret)
 
     def _apply(self, peer: Address, lost: HostLost) -> None:
+        if not lost.left and peer.name not in self.known:
+            self._outbox.emit(PublishLoss(lost))
         self.known[peer.name] = lost
         self._lost |= peer.as_set
         if lost.left:

@@ -428,21 +428,6 @@ class Location:
 
 
 @immutable
-class Checkpoint:
-    """A saved position in another host's event journal, with the time at which it was reached.
-
-    Members save these positions in their director's journal.
-
-    Attributes:
-        at_ms: that time by the member's clock, in POSIX ms.
-    """
-
-    journal: str
-    seq: int
-    at_ms: int
-
-
-@immutable
 class LastKnown:
     """The cluster statuses that a host last saw before it lost contact with all directors.
 

@@ -50,6 +50,13 @@ class Publish:
 
 
 @immutable
+class PublishLoss:
+    """Notify clients of the processes that were lost with their host."""
+
+    lost: HostLost
+
+
+@immutable
 class PublishRemoval:
     """Notify clients that a process, application or host was removed without a status change."""
 
@@ -430,6 +437,7 @@ LeaseOutput = ReadLease | WriteLease
 TableStreamOutput = ReadTableStream | WriteTableStream
 Output = (
     EventOutput
+    | PublishLoss
     | LogEntry
     | Persist
     | RosterChanged

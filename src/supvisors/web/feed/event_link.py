@@ -73,6 +73,9 @@ class EventLink:
             await asyncio.sleep(0)
             self._slice_start_s = time.monotonic()
         while (notifications := self.read_now()) is None:
+            due_s = self._synchroniser.wake_at
+            if self._sync_socket.socket is not None and due_s and due_s <= time.monotonic():
+                return self._sync_socket.wake(time.monotonic())
             await self._wait()
             self._slice_start_s = time.monotonic()
         return notifications
@@ -107,7 +110,7 @@ class EventLink:
         self._wakeup.clear()
         loop = asyncio.get_running_loop()
         socket = self._sync_socket.socket
-        due_s = self._synchroniser.deadline
+        due_s = self._synchroniser.wake_at
         if socket is None:
             await self._wakeup.wait()
             return
@@ -120,8 +123,6 @@ class EventLink:
                 timer.cancel()
             if socket is self._sync_socket.socket:
                 loop.remove_reader(self._fd)
-        if self._sync_socket.socket is not None:
-            self._sync_socket.wake(time.monotonic())
 
 
 def _size_of(frames: list[bytes]) -> int:

@@ -11,7 +11,7 @@ import contextlib
 import secrets
 import time
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -25,6 +25,7 @@ from supvisors.web.agent_link import NO_AGENT
 from supvisors.web.feed.event_link import EventLink
 from supvisors.web.feed.messages import (
     NO_ID,
+    StreamId,
     StreamMessage,
     Subject,
     message_of,
@@ -35,7 +36,7 @@ from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import StreamFilter, now_ms
 from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
-from supvisors.wire.sync.outputs import Event, Joined, Notification, Status
+from supvisors.wire.sync.outputs import Event, Joined, Lost, Missed, Notification, Status
 from supvisors.wire.sync.synchroniser import Synchroniser
 
 #: The agent sends a heartbeat every second. After this much silence, it is considered down.
@@ -51,6 +52,7 @@ class Feed:
     Attributes:
         counts: the number of messages so far, by type.
         is_joined: whether `cluster` is synchronised with the currently connected agent.
+        has_record_numbers: whether events come with their journal record. On a member, they do not.
     """
 
     def __init__(self, log: Log, observe: Callable[[Body | ClusterSummary], None]) -> None:
@@ -71,6 +73,7 @@ class Feed:
         self.ips: dict[str, str] = {}
         self.counts: Counter[str] = Counter()
         self.is_joined = False
+        self.has_record_numbers = True
 
     async def run(self) -> None:
         """Read the event port until the task is cancelled."""
@@ -100,8 +103,30 @@ class Feed:
 
     def tick(self) -> None:
         """Detect a silent agent, and wake the readers so that they can check their timers."""
+        if self._port is None:  # without a socket, the link does not run the timer
+            self._handle_notifications(self._synchroniser.check_stale(time.monotonic()))
         self._update_summary(self.summary)
         self.ring.wake()
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether `cluster` may be out of date, as the last `stale` or `current` message says."""
+        return self._synchroniser.is_stale
+
+    def check_cluster(self, after: StreamId | None) -> None:
+        """Raise `HttpError` if a message ID comes from another cluster."""
+        own = self._synchroniser.cursor if after is not None else None
+        if (
+            after is None
+            or own is None
+            or not own.cluster
+            or after.place.cluster in ("", own.cluster)
+        ):
+            return
+        runs = ((address, boot, 0) for address, known in own.high.items() for boot, _ in known)
+        if not any(map(after.place.includes, runs)):
+            text = f"the message id '{after}' belongs to another cluster. Hint: omit the id"
+            raise HttpError("BAD_REQUEST", text)
 
     def check_joined(self) -> None:
         """Raise `HttpError` while the cluster state is stale."""
@@ -169,21 +194,37 @@ class Feed:
             }
         )
 
-    def _handle_notifications(self, notifications: list[Notification]) -> None:
+    def _handle_notifications(self, notifications: Sequence[Notification]) -> None:
         journal = (self._synchroniser.position or (NO_ID,))[0]
         for each in notifications:
-            if isinstance(each, Event) and journal != NO_ID:
-                if each.record is None:  # a restarted agent resends journaled events
-                    continue
-                self.ring.advance_journal(journal, each.record)
+            if isinstance(each, Event | Lost):
+                self._advance_past(each, journal)
+            elif isinstance(each, Missed):
+                self._skip_to((each.address, each.boot, each.last))
             if not isinstance(each, Joined):
                 self._append(message_of(each))
             if isinstance(each, Status):
                 self._observe(each.body)
         self.ring.advance_journal(journal, self._synchroniser.delivered)
+        for source in self._synchroniser.pop_advanced_sources():
+            self._skip_to(source)
+        place = self._synchroniser.place
+        if place is not None and place.cluster != self.ring.head.place.cluster:
+            self.ring.advance_place(self.ring.head.place._replace(cluster=place.cluster))
         if not self.summary.agent:
             self.is_joined = self._synchroniser.is_current
             self._update_summary(self.summary)
+
+    def _advance_past(self, event: Event | Lost, journal: str) -> None:
+        self.has_record_numbers = event.record is not None
+        if event.record is not None and journal != NO_ID:
+            self.ring.advance_journal(journal, event.record)
+        self.ring.advance_place(self.ring.head.place.after(event.id, event.t))
+
+    def _skip_to(self, source: tuple[str, str, int]) -> None:
+        """Include events that no message has carried in the IDs of the following messages."""
+        place = self.ring.head.place
+        self.ring.advance_place(place.after(source, place.t or now_ms()))
 
     def _update_summary(self, summary: ClusterSummary) -> None:
         is_responding = self.is_joined and time.monotonic() < self._link.received_s + SILENCE_S

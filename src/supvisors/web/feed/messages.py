@@ -21,28 +21,37 @@ from supvisors.domain.model import (
     ProcessStatus,
     namespec,
 )
+from supvisors.web.feed.place import PLACE_PATTERN, Place
 from supvisors.web.problems import HttpError
 from supvisors.wire import dialect1
-from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
+from supvisors.wire.sync.outputs import Current, Event, Gap, Lost, Missed, Stale, Status, Vanished
 
 #: A placeholder for the stream in an ID that only the journal can resume, or for a missing journal.
 NO_ID: Final = "0"
-_ID: Final = re.compile(r"([\w-]{1,32})-([0-9]{1,15})~([\w-]{1,32})-([0-9]{1,15})", re.ASCII)
+_ID: Final = re.compile(
+    rf"([\w-]{{1,32}})-([0-9]{{1,15}})~([\w-]{{1,32}})-([0-9]{{1,15}})(?:~({PLACE_PATTERN}))?",
+    re.ASCII,
+)
+#: The types of the messages that the agent's journal stores.
+JOURNALED: Final = ("event", "lost")
 
 
 class StreamId(NamedTuple):
     """The ID of a stream message, which a client sends back to resume after that message.
 
-    It holds a position in the HTTP server's ring buffer and one in the agent's event journal.
+    It holds a position in the HTTP server's ring buffer, one in the agent's event journal, and a
+    place for the HTTP servers of other hosts.
     """
 
     stream: str
     number: int
     journal: str
     record: int
+    place: Place = Place()
 
     def __str__(self) -> str:
-        return f"{self.stream}-{self.number}~{self.journal}-{self.record}"
+        text = f"{self.stream}-{self.number}~{self.journal}-{self.record}"
+        return f"{text}~{self.place}" if self.place.t else text
 
 
 def parse_id(text: str) -> StreamId:
@@ -53,12 +62,13 @@ def parse_id(text: str) -> StreamId:
     """
     match = _ID.fullmatch(text)
     if match is None:
-        form = "STREAM-NUMBER~JOURNAL-RECORD"
+        form = "STREAM-NUMBER~JOURNAL-RECORD~PLACE"
         raise HttpError(
             "BAD_REQUEST",
             f"invalid message id '{text}'. Hint: use the id of a received message ({form})",
         )
-    return StreamId(match[1], int(match[2]), match[3], int(match[4]))
+    place = Place.parse(match[5]) if match[5] else Place()
+    return StreamId(match[1], int(match[2]), match[3], int(match[4]), place)
 
 
 class Subject(NamedTuple):
@@ -111,12 +121,17 @@ def raw_body(body: Body) -> msgspec.Raw:
     return msgspec.Raw(dialect1.encode(body)[1])
 
 
-def message_of(notification: Status | Event | Vanished | Gap | Missed) -> StreamMessage:
+def message_of(
+    notification: Status | Event | Lost | Vanished | Gap | Missed | Stale | Current,
+) -> StreamMessage:
     """Convert a notification from the event port to a stream message."""
     match notification:
-        case Event(body, source, facts, t):
+        case Stale() | Current():
+            return StreamMessage(notification.header, b"{}")
+        case Event(body, source, facts, t) | Lost(body, source, facts, t):
             data = {"t": t, "source": source, "body": raw_body(body), "facts": facts}
-            return StreamMessage("event", as_json(data), subject_of(body))
+            kind = "lost" if isinstance(notification, Lost) else "event"
+            return StreamMessage(kind, as_json(data), subject_of(body))
         case Status(status, facts, t):
             data = {"t": t, "body": raw_body(status)}
             data |= {"facts": facts} if isinstance(status, ProcessStatus) else {}

@@ -15,10 +15,11 @@ from typing import Final
 from supvisors.api.control_socket import as_json
 from supvisors.web import limits
 from supvisors.web.feed.feed import Feed
-from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_of
+from supvisors.web.feed.messages import JOURNALED, NO_ID, StreamId, StreamMessage, message_of
+from supvisors.web.feed.place import Place
 from supvisors.web.feed.replay import JournalReplay
 from supvisors.web.feed.selection import ReaderRequest, now_ms
-from supvisors.wire.sync.outputs import Gap
+from supvisors.wire.sync.outputs import Gap, Stale
 
 HEARTBEAT_PERIOD_S: Final = 15.0
 BATCH_MESSAGES_MAX: Final = 500
@@ -45,6 +46,9 @@ class FeedReader:
         self._ring = feed.ring
         self._request = request
         self._position: StreamId | None = None
+        #: The events that the client has from a replay or another host, either of which may have
+        #: been ahead of the ring.
+        self._received = request.after.place if request.after is not None else Place()
         #: The smallest lag so far, in messages and bytes. Lag is measured against it, because a
         #: client that resumes starts far behind.
         self._smallest_lag = (limits.RING_MESSAGES_MAX, limits.RING_BYTES_MAX)
@@ -101,9 +105,12 @@ class FeedReader:
         present = [await self._feed.snapshot(request.filter)] if request.snapshot else []
         if not present and not self._feed.summary.agent:
             present = [self._feed.summary_message()]
+        if self._feed.is_stale:
+            present.append(message_of(Stale()))
         head = self._ring.head
         self._position = head
-        if after is not None and (after.journal != head.journal or head.journal == NO_ID):
+        is_moving = after is not None and after.journal != head.journal
+        if after is not None and (head.journal == NO_ID or (is_moving and not after.place.t)):
             after = None
             yield [message_of(Gap("event", 0, 0))]
         if not request.filter.wants("event") or (after is None and request.since_ms is None):
@@ -121,6 +128,7 @@ class FeedReader:
                 present = []
         assert replay.position is not None, "a replay that is over knows its place"
         self._position = StreamId(head.stream, head.number, *replay.position[2:])
+        self._received = self._position.place
         yield [HEARTBEAT.at(self._position)]
 
     async def _live(self) -> list[StreamMessage]:
@@ -132,15 +140,19 @@ class FeedReader:
         batch = []
         for message in self._ring.after(self._position.number, BATCH_MESSAGES_MAX):
             before = self._position
+            assert message.id is not None, "the ring numbers its messages"
             position = message.id
-            assert position is not None, "the ring numbers its messages"
             # Skip events that the replay has already delivered; it may have been ahead of the ring.
             is_replayed = (
                 NO_ID != position.journal == before.journal and position.record <= before.record
             )
             if is_replayed and position.record < before.record:
-                position = position._replace(record=before.record)
+                position = position._replace(record=before.record, place=before.place)
             self._position = position
-            if not (is_replayed and message.event == "event"):
-                batch.append(message if position is message.id else message.at(position))
+            if message.event in JOURNALED and (
+                (is_replayed and self._feed.has_record_numbers)
+                or self._received.includes_last_event_of(message.id.place)
+            ):
+                continue
+            batch.append(message if position is message.id else message.at(position))
         return batch

@@ -13,10 +13,12 @@ from typing import Final
 from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_of
+from supvisors.web.feed.place import MARGIN_MS, Source
 from supvisors.web.problems import HttpError
-from supvisors.wire.sync.outputs import Event, Gap, Missed, Notification
+from supvisors.wire.dialect2 import LOST_SUFFIX, Boots
+from supvisors.wire.sync.outputs import Event, Gap, Lost, Missed, Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
-from supvisors.wire.sync.watermarks import Cursor
+from supvisors.wire.sync.watermarks import MOVING, Cursor
 
 #: A message ID lacks the event numbers of each host. Reading this many earlier records restores
 #: them, so that events missed right after the ID are detected.
@@ -42,12 +44,22 @@ class JournalReplay:
         self._feed = feed
         self._owner = owner
         self.position = None
+        self._place = feed.ring.head.place._replace(t=since_ms or 0, marks=())
+        #: After a move from another host: the hosts whose place the ID gives exactly.
+        self._marked: set[str] | None = None
+        self._since_ms = 0
+        self._is_uncertain = False
         cursor = None
         if after is not None:
-            self.position = StreamId(NO_ID, 0, after.journal, after.record)
+            self._place = after.place._replace(cluster=self._place.cluster)
+            self._since_ms = max(0, after.place.t - MARGIN_MS)
+            self.position = StreamId(NO_ID, 0, after.journal, after.record, self._place)
             since_ms = None
-            cursor = Cursor(after.journal, max(0, after.record - OVERLAP_RECORDS), {})
-        self._synchroniser = Synchroniser(secrets.token_hex(8), ["event"], cursor, since_ms)
+            overlap = max(0, after.record - OVERLAP_RECORDS)
+            cursor = Cursor(after.journal, overlap, {}, t=self._since_ms)
+        self._synchroniser = Synchroniser(
+            secrets.token_hex(8), ["event"], cursor, since_ms, recognise=self._recognise
+        )
 
     async def pages(self) -> AsyncGenerator[list[StreamMessage]]:
         """Yield the messages page by page. Raise `HttpError` if the agent does not respond."""
@@ -68,28 +80,48 @@ class JournalReplay:
                 yield page
         if self.position is not None and self._is_known(self._synchroniser.delivered + 1):
             yield [message_of(Gap("event", 0, 0))]  # the client is ahead of this journal
+        self._marked = None
         self._advance_to(self._synchroniser.delivered)
+
+    def _recognise(self, boots: Boots) -> list[Source]:
+        sources = list(self._place.sources_in(boots))
+        self._marked = {source[0] for source in sources}
+        # A run that this journal does not know may have had further events.
+        others = (name for name in boots.keys() - self._marked if not name.endswith(LOST_SUFFIX))
+        self._is_uncertain = not self._place.t or any(map(self._place.has_address, others))
+        return sources
 
     def _is_over(self) -> bool:
         return self._synchroniser.is_current and not self._synchroniser.is_replaying
 
     def _messages(self, notifications: list[Notification]) -> Iterator[StreamMessage]:
         gaps: list[StreamMessage] = []
+        if self._is_uncertain:
+            self._is_uncertain = False
+            yield message_of(Gap("event", 0, 0))
         for each in notifications:
             match each:
                 case Missed():
                     gaps.append(message_of(each))
-                case Event(record=int(record)):
-                    if not self._is_known(record):
+                case Event(record=int(record)) | Lost(record=int(record)):
+                    if not self._is_known(record) and not self._was_received(each):
                         yield from gaps
+                        self._place = self._place.after(each.id, each.t)
                         yield message_of(each).at(self._advance_to(record))
                     gaps.clear()
-                case Gap("event", _, 0):
+                case Gap("event", _, 0) if self._marked is None:
                     yield message_of(Gap("event", 0, 0))
+                case Gap("event", _, 0):
+                    pass  # each `Missed` that follows becomes a gap of its own
                 case Gap("event", first, last) if not self._is_known(last):
                     first = max(first, self.position.record + 1 if self.position else 0)
                     yield message_of(Gap("event", first, last)).at(self._advance_to(last))
         yield from gaps
+
+    def _was_received(self, event: Event | Lost) -> bool:
+        """Return whether the place in the client's message ID covers an event."""
+        is_unmarked = self._marked is not None and event.id[0] not in self._marked
+        return self._place.includes(event.id) or (is_unmarked and event.t <= self._since_ms)
 
     @property
     def _journal(self) -> str:
@@ -102,5 +134,7 @@ class JournalReplay:
         )
 
     def _advance_to(self, record: int) -> StreamId:
-        self.position = StreamId(NO_ID, 0, self._journal, record)
+        # During a move, later records of this journal can be ones that the client already has.
+        journal = self._journal if self._marked is None else MOVING
+        self.position = StreamId(NO_ID, 0, journal, record, self._place)
         return self.position

@@ -11,6 +11,7 @@ import secrets
 
 from supvisors.web import limits
 from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, Subject
+from supvisors.web.feed.place import Place
 
 
 @functools.lru_cache(maxsize=2048)
@@ -39,12 +40,16 @@ class MessageRing:
     def advance_journal(self, journal: str, record: int) -> None:
         """Record that the events of a journal have been received up to `record`."""
         if journal != self.head.journal or record > self.head.record:
-            self.head = StreamId(self.head.stream, self.head.number, journal, record)
+            self.head = self.head._replace(journal=journal, record=record)
+
+    def advance_place(self, place: Place) -> None:
+        """Set the place with which the following messages can be resumed on another host."""
+        self.head = self.head._replace(place=place)
 
     def append(self, message: StreamMessage) -> None:
         """Assign the next ID to a message, store it, and wake the readers."""
-        stream, number, journal, record = self.head
-        self.head = StreamId(stream, number + 1, journal, record)
+        stream, number, journal, record, place = self.head
+        self.head = StreamId(stream, number + 1, journal, record, place)
         data = bytes(memoryview(message.data))  # copy, to free the encoder's spare capacity
         kept = StreamMessage(message.event, data, _shared(message.subject), self.head)
         self._entries[number + 1] = kept, self._bytes

@@ -53,11 +53,11 @@ class EventRoutes:
         query = query_of(request)
         if last := request.headers.get("last-event-id"):  # a reconnecting browser reuses the URL
             query["after"] = [last]
-        reader = FeedReader(
-            self._feed, caller_of(request).name, selection.parse_request(query, STREAM_KEYS)
-        )
+        selected = selection.parse_request(query, STREAM_KEYS)
+        reader = FeedReader(self._feed, caller_of(request).name, selected)
         kind = format_of(request, query)
         self._feed.check_joined()
+        self._feed.check_cluster(selected.after)
         stream = OpenStream(caller_of(request), kind, reader.batches(), reader.check_lag)
         return self._sender.response(stream)
 
@@ -68,6 +68,7 @@ class EventRoutes:
         since_ms = now_ms - HISTORY_SINCE_MS if selected.since_ms is None else selected.since_ms
         until_ms = selection.time_ms(query, "until")
         until_ms = now_ms if until_ms is None else until_ms
+        self._feed.check_cluster(selected.after)
         replay = JournalReplay(self._feed, caller_of(request).name, selected.after, since_ms)
         entries, rest = await self._events(replay, selected, since_ms, until_ms, _limit(query))
         link = None

@@ -7,20 +7,40 @@ is reported as `Missed`.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
 
 from supvisors.domain.model import ProcessEvent
 from supvisors.utils import PROCESS_EVENT_HEADER
-from supvisors.wire.dialect2 import Live, Page, PageMeta, Positions, RecordMessage, Sources
+from supvisors.wire.dialect2 import (
+    LOST_SUFFIX,
+    Boots,
+    Live,
+    Page,
+    PageMeta,
+    Positions,
+    RecordMessage,
+    Sources,
+)
 from supvisors.wire.requests import ANY_JOURNAL
-from supvisors.wire.sync.outputs import Event, Gap, Missed, Output
+from supvisors.wire.sync.move import Move, Source
+from supvisors.wire.sync.outputs import Event, ForeignCursor, Gap, Lost, Missed, Output
 from supvisors.wire.sync.retry import RetryingRequest
-from supvisors.wire.sync.watermarks import Cursor, HighWatermarks, JournalPosition
+from supvisors.wire.sync.watermarks import (
+    MOVING,
+    Cursor,
+    HighWatermarks,
+    JournalPosition,
+    cursor_at,
+)
 
 #: The maximum number of live events buffered during a replay. Later ones are replayed too.
 WAITING_MAX: Final = 100_000
+
+#: Given the index of another journal, returns events that the client has but its cursor omits.
+Recognise = Callable[[Boots], Iterable[Source]]
 
 
 class EventLog:
@@ -41,11 +61,18 @@ class EventLog:
         cursor: Cursor | None,
         since_ms: int | None,
         ago_ms: int | None = None,
+        recognise: Recognise | None = None,
     ) -> None:
         self._request = request
         self._watermarks = HighWatermarks(cursor.high if cursor else None)
         self._journal_position = JournalPosition(cursor)
-        self.beginning = self.position
+        self.beginning = self._journal_position.place
+        self._recognise = recognise
+        #: The publisher's cluster, while it differs from that of the initial cursor.
+        self._other_cluster = ""
+        self._move: Move | None = None
+        #: The gap to report before the next `Missed` of a move.
+        self._move_gap: Gap | None = None
         self._since_ms = since_ms
         self._ago_ms = ago_ms
         #: The sequence number of the last live event handled; None before the first snapshot.
@@ -65,8 +92,16 @@ class EventLog:
         return self._journal_position.delivered
 
     @property
+    def place(self) -> Cursor | None:
+        """The cursor without its event numbers."""
+        place = self._journal_position.place
+        if place is None or self._move is None:
+            return place
+        return Cursor(MOVING, 0, {}, None, self._move.t, place.cluster)
+
+    @property
     def cursor(self) -> Cursor | None:
-        return self._journal_position.cursor(self._watermarks)
+        return cursor_at(self.place, self._watermarks)
 
     @property
     def next_page(self) -> tuple[str, int | None, int | None]:
@@ -120,6 +155,8 @@ class EventLog:
             return self._begin(now, positions, seq)
         if self.is_replaying:
             return []
+        self._journal_position.set_cluster(positions.cluster or "")
+        self._end_move()
         outputs: list[Output] = []
         if seq > self._last_seq:
             outputs = self._handle_gap(now, seq)
@@ -145,33 +182,50 @@ class EventLog:
         assert meta.live_from is not None
         assert self._last_seq is not None
         if self.position is None:
-            self._advance_to(meta.journal.id, meta.journal.seq)
+            self._advance_to(meta.journal.id, meta.journal.seq, meta.t)
         self._last_seq = max(self._last_seq, meta.live_from - 1)
+        if self._move is not None:
+            outputs += self._skip_to(self._move.end_replay())
         return outputs + self._check_sources(meta.sources) + self._end_replay(now)
 
     def _begin(self, now: float, positions: Positions, seq: int) -> list[Output]:
         self._last_seq = seq
+        cluster = positions.cluster or ""
+        if self._journal_position.cluster in ("", cluster):
+            self._journal_position.set_cluster(cluster)
+        else:
+            self._other_cluster = cluster
         if self._ago_ms is not None:  # use the publisher's clock, as the records do
             self._since_ms = max(0, positions.t - self._ago_ms)
         if self.position is not None or self._since_ms is not None:
             if positions.journal is not None:
                 self._replay(now)
                 return []
+            latest = (positions.sources or {}).items()
+            is_common = any(boot in self._watermarks.boots(name) for name, (boot, _) in latest)
+            if self._other_cluster and not is_common:
+                return self._reject_cursor()
             return self._leave_journal() + self._check_sources(positions.sources)
         self._move_to(positions)
         return self._check_sources(positions.sources)
+
+    def _reject_cursor(self) -> list[Output]:
+        """Report a cursor from another cluster, and deliver no events from now on."""
+        self.is_replaying = True
+        self._request.answered()
+        return [ForeignCursor()]
 
     def _move_to(self, positions: Positions) -> None:
         """Advance the resume position to the end of the publisher's journal, if it has one."""
         if positions.journal is None:
             self._journal_position.move(None)
         else:
-            self._advance_to(positions.journal.id, positions.journal.seq)
+            self._advance_to(positions.journal.id, positions.journal.seq, positions.t)
 
-    def _advance_to(self, journal: str, seq: int) -> None:
+    def _advance_to(self, journal: str, seq: int, t: int = 0) -> None:
         """Record that all events up to this journal record were delivered."""
         if self.position is None or self.position[0] != journal or self.position[1] < seq:
-            self._journal_position.move((journal, seq))
+            self._journal_position.move((journal, seq), t)
 
     def _replay(self, now: float) -> None:
         self.is_replaying = True
@@ -180,17 +234,18 @@ class EventLog:
     def _handle_record(self, journal: str, record: RecordMessage) -> list[Output]:
         outputs: list[Output] = []
         if self.position is None:  # the first record of a replay by time
-            self.beginning = (journal, max(0, record.seq - 1))
-            self._journal_position.move(self.beginning)
+            self._journal_position.move((journal, max(0, record.seq - 1)), self._since_ms or 0)
+            self.beginning = self._journal_position.place
         assert self.position is not None
         if record.seq <= self.position[1]:
             return []
-        if record.seq > self._journal_position.delivered + 1:
+        if record.seq > self._journal_position.delivered + 1 and self._move is None:
             outputs.append(
                 Gap(PROCESS_EVENT_HEADER, self._journal_position.delivered + 1, record.seq - 1)
             )
-        self._journal_position.move((journal, record.seq))
-        event = Event(record.body, record.id, record.facts, record.t, record.seq)
+        self._journal_position.move((journal, record.seq), record.t)
+        kind = Lost if record.id[0].endswith(LOST_SUFFIX) else Event
+        event = kind(record.body, record.id, record.facts, record.t, record.seq)
         return outputs + self._deliver(event)
 
     def _handle_expired_records(
@@ -202,23 +257,58 @@ class EventLog:
         outputs: list[Output] = []
         if self.position is not None:
             delivered = self._journal_position.delivered
-            if self.position[0] != meta.journal.id:
+            if isinstance(meta.boots, dict):
+                move = self._find_place(meta.boots)
+                if self._other_cluster and not move.has_common_boot:
+                    return self._reject_cursor()
+                outputs = self._begin_move(move)
+            elif self.position[0] != meta.journal.id:  # the publisher is too old to send an index
+                self._move = None
                 outputs.append(Gap(PROCESS_EVENT_HEADER, delivered + 1, 0))
-            elif first_available > delivered + 1:
+            elif first_available > delivered + 1 and self._move is None:
                 outputs.append(Gap(PROCESS_EVENT_HEADER, delivered + 1, first_available - 1))
         self._journal_position.move((meta.journal.id, max(0, first_available - 1)))
         self._request.schedule_next(now)
         return outputs
+
+    def _find_place(self, boots: Boots) -> Move:
+        for source in self._recognise(boots) if self._recognise is not None else ():
+            self._watermarks.advance(source)
+        t = self._journal_position.t if self._move is None else self._move.t
+        return Move(boots, self._watermarks, t)
+
+    def _begin_move(self, move: Move) -> list[Output]:
+        """Continue in another journal, and report a gap at once if its size cannot be known."""
+        self._journal_position.set_cluster(self._other_cluster)
+        self._other_cluster = ""
+        self._move = move
+        self._move_gap = Gap(PROCESS_EVENT_HEADER, self.delivered + 1, 0)
+        outputs = self._pop_move_gap() if move.is_uncertain else []
+        return outputs + self._skip_to(move.unknown)
+
+    def _pop_move_gap(self) -> list[Output]:
+        gap = self._move_gap
+        self._move_gap = None
+        return [] if gap is None else [gap]
+
+    def _end_move(self) -> None:
+        """Use the new journal in the cursor, once its later records are all new to the client."""
+        if self._move is not None and not self._move.is_behind and not self.is_replaying:
+            self._move = None
 
     def _leave_journal(self) -> list[Output]:
         """Forget the journal position and report lost events, as the publisher has no journal."""
         delivered = self._journal_position.delivered
         self._journal_position.move(None)
         self._since_ms = None
+        self._move = None
         return [Gap(PROCESS_EVENT_HEADER, delivered + 1, 0)]
 
     def _end_replay(self, now: float) -> list[Output]:
         self.is_replaying = False
+        self._other_cluster = ""
+        self._move_gap = None
+        self._end_move()
         self._request.answered()
         return self._drain(now)
 
@@ -237,10 +327,17 @@ class EventLog:
                 outputs += self._deliver(_event_of(message))
         return outputs
 
-    def _deliver(self, event: Event) -> list[Output]:
+    def _deliver(self, event: Event | Lost) -> list[Output]:
         self._journal_position.mark_delivered(event.record)
-        missed = self._missed_before(event.id)
-        return [*missed, event] if self._watermarks.advance(event.id) else []
+        outputs: list[Output] = []
+        if self._move is not None:
+            if self._move.is_past(event):
+                return []
+            outputs = self._skip_to(self._move.pop_runs_before(*event.id[:2]))
+        outputs += self._missed_before(event.id)
+        if self._watermarks.advance(event.id):
+            outputs.append(event)
+        return outputs
 
     def _check_sources(self, sources: Sources | msgspec.UnsetType) -> list[Output]:
         """Report the events that occurred on a host but were never published.
@@ -248,8 +345,17 @@ class EventLog:
         `sources` has the latest event number of each host. Call this only after all published
         events have been delivered.
         """
+        move = self._move
+        return self._skip_to(
+            (address, boot, last)
+            for address, (boot, last) in sorted((sources or {}).items())
+            if move is None or not move.is_past_run(address, boot)
+        )
+
+    def _skip_to(self, sources: Iterable[Source]) -> list[Output]:
+        """Mark the events up to these IDs as seen, and report those that were not delivered."""
         outputs: list[Output] = []
-        for address, (boot, last) in sorted((sources or {}).items()):
+        for address, boot, last in sources:
             missed = self._missed_before((address, boot, last + 1))
             outputs += missed
             if self._watermarks.advance((address, boot, last)) and not missed:
@@ -258,7 +364,9 @@ class EventLog:
 
     def _missed_before(self, source: tuple[str, str, int]) -> list[Output]:
         numbers = self._watermarks.missing(source)
-        return [] if numbers is None else [Missed(source[0], source[1], *numbers)]
+        if numbers is None:
+            return []
+        return [*self._pop_move_gap(), Missed(source[0], source[1], *numbers)]
 
     def _handle_gap(self, now: float, last: int) -> list[Output]:
         """Replay the missing events up to `last`, or report them as lost if there is no journal."""
@@ -271,8 +379,9 @@ class EventLog:
         return [Gap(PROCESS_EVENT_HEADER, first, last)]
 
 
-def _event_of(message: Live) -> Event:
+def _event_of(message: Live) -> Event | Lost:
     assert isinstance(message.body, ProcessEvent)
     meta = message.meta
     assert meta.id is not None
-    return Event(message.body, meta.id, meta.facts, meta.t, meta.record)
+    kind = Lost if meta.id[0].endswith(LOST_SUFFIX) else Event
+    return kind(message.body, meta.id, meta.facts, meta.t, meta.record)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from supvisors.domain.model import Body, ProcessEvent, ProcessFacts
 from supvisors.utils import PROCESS_EVENT_HEADER
@@ -48,16 +49,7 @@ class Status:
 
 
 @dataclass(frozen=True, slots=True)
-class Event:
-    """A process changed state on one host.
-
-    Attributes:
-        id: the address, the boot ID of its supervisord, and a number that counts the events of that
-            boot from 1, without gaps.
-        t: the time of publication, as Unix time in ms.
-        record: the record number in the publisher's journal, or None if it is unknown.
-    """
-
+class _ProcessRecord:
     body: ProcessEvent
     id: tuple[str, str, int]
     facts: ProcessFacts | None
@@ -67,6 +59,46 @@ class Event:
     @property
     def header(self) -> str:
         return PROCESS_EVENT_HEADER
+
+
+@dataclass(frozen=True, slots=True)
+class Event(_ProcessRecord):
+    """A process changed state on one host.
+
+    Attributes:
+        id: the address, the boot ID of its supervisord, and a number that counts the events of that
+            boot from 1, without gaps.
+        t: the time of publication, as Unix time in ms.
+        record: the record number in the publisher's journal, or None if it is unknown.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class Lost(_ProcessRecord):
+    """A process was lost with its host, whose supervisord could not report the end of the process.
+
+    The attributes are those of `Event`. `body` has the lost host and the state FATAL, and `id` is
+    unique and the same on every publisher.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class Stale:
+    """The cluster state may be out of date, because nothing has confirmed it for five seconds."""
+
+    header: ClassVar[str] = "stale"
+
+
+@dataclass(frozen=True, slots=True)
+class Current:
+    """The client has caught up after `Stale`."""
+
+    header: ClassVar[str] = "current"
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignCursor:
+    """The initial cursor belongs to another cluster. The client must report an error and stop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,5 +154,5 @@ class Missed:
 
 
 #: The outputs that a client passes to its user.
-Notification = Joined | Status | Event | Vanished | Gap | Missed
-Output = Subscribe | Unsubscribe | Notification
+Notification = Joined | Status | Event | Lost | Vanished | Gap | Missed | Stale | Current
+Output = Subscribe | Unsubscribe | ForeignCursor | Notification

@@ -32,11 +32,13 @@ from supvisors.wire.requests import (
 )
 from supvisors.wire.schema import HEADERS
 from supvisors.wire.sync.cluster import Cluster, key_of
-from supvisors.wire.sync.event_log import EventLog
+from supvisors.wire.sync.event_log import EventLog, Recognise
 from supvisors.wire.sync.outputs import (
+    Current,
     Gap,
     Joined,
     Output,
+    Stale,
     Status,
     Subscribe,
     Unsubscribe,
@@ -47,13 +49,15 @@ from supvisors.wire.sync.watermarks import Cursor
 
 #: The number of earlier stream IDs that are remembered, to ignore their late messages.
 PAST_STREAMS: Final = 8
+#: The state is stale after this long without a message that confirms it.
+STALE_S: Final = 5.0
 
 
 class Synchroniser:
     """Keeps one client in sync with one publisher.
 
-    Pass every received message to `receive`, and call `wake` at `deadline`. Apply the returned
-    `Subscribe` and `Unsubscribe` outputs in order to one XSUB socket.
+    Pass every received message to `receive`, and call `wake` at `wake_at` if no message is waiting.
+    Apply the returned `Subscribe` and `Unsubscribe` outputs in order to one XSUB socket.
 
     Args:
         client: a unique name with 1 to 32 characters from A-Z a-z 0-9 _ -.
@@ -61,9 +65,11 @@ class Synchroniser:
         cursor: first replay the events after this position, which an earlier run saved.
         since_ms: first replay the events since this Unix time in ms.
         ago_ms: first replay the events of this many ms before the first snapshot.
+        recognise: completes a cursor that lacks event numbers, if it is from another journal.
 
     Attributes:
         cluster: the current cluster state.
+        is_stale: True from `Stale` until `Current`.
 
     Raises:
         ValueError: `headers` is empty or invalid, more than one starting point is given, or a
@@ -77,6 +83,8 @@ class Synchroniser:
         cursor: Cursor | None = None,
         since_ms: int | None = None,
         ago_ms: int | None = None,
+        *,
+        recognise: Recognise | None = None,
     ) -> None:
         _check_arguments(headers, cursor, since_ms, ago_ms)
         self._client = client
@@ -89,11 +97,21 @@ class Synchroniser:
         self.cluster = Cluster()
         self._statuses = _StatusTracker(self._headers, self.cluster, self._snapshot)
         self._has_events = PROCESS_EVENT_HEADER in self._headers
-        self._events = EventLog(self._replay, cursor, since_ms, ago_ms)
+        self._events = EventLog(self._replay, cursor, since_ms, ago_ms, recognise)
+        self.is_stale = False
+        #: When the state becomes stale; None before the first snapshot, and while it is stale.
+        self._stale_at: float | None = None
+        self._is_publisher_stale = False
+
+    @property
+    def wake_at(self) -> float | None:
+        """The monotonic time at which to call `wake`, or None if there is no need."""
+        times = (self._snapshot.due, self._replay.due, self._stale_at)
+        return min((due for due in times if due is not None), default=None)
 
     @property
     def deadline(self) -> float | None:
-        """The monotonic time at which to call `wake`, or None if no request is pending."""
+        """The monotonic time at which the next request is sent, or None if none is pending."""
         deadlines = [due for due in (self._snapshot.due, self._replay.due) if due is not None]
         return min(deadlines, default=None)
 
@@ -104,6 +122,11 @@ class Synchroniser:
         It is None before the first snapshot, and if the publisher has no journal.
         """
         return self._events.cursor
+
+    @property
+    def place(self) -> Cursor | None:
+        """The cursor without its event numbers, which take time to copy."""
+        return self._events.place
 
     @property
     def position(self) -> tuple[str, int] | None:
@@ -131,7 +154,7 @@ class Synchroniser:
         return self._statuses.has_snapshot
 
     @property
-    def beginning(self) -> tuple[str, int] | None:
+    def beginning(self) -> Cursor | None:
         """The journal position before the first delivered event, once it is known."""
         return self._events.beginning
 
@@ -165,16 +188,40 @@ class Synchroniser:
             return self.wake(now)
         outputs = self._change_stream(now, stream) if stream != self._stream else []
         outputs += self._dispatch(now, message)
-        return outputs + self.wake(now)
+        return outputs + self._confirm(now, message) + self.wake(now)
 
     def wake(self, now: float) -> list[Output]:
-        """Return the subscription changes for requests that are due. Safe to call at any time."""
+        """Return the subscription changes for requests that are due, and `Stale` if that is due."""
         outputs: list[Output] = []
         if self._snapshot.due is not None and self._snapshot.due <= now:
             outputs += _replace_subscription(*self._snapshot.send(now, self._snapshot_topic))
         if self._replay.due is not None and self._replay.due <= now:
             outputs += _replace_subscription(*self._replay.send(now, self._replay_topic))
+        outputs += self.check_stale(now)
         return outputs
+
+    def check_stale(self, now: float) -> list[Stale]:
+        """Return `Stale` if it is due. A client without a socket calls this instead of `wake`."""
+        if self._stale_at is None or now < self._stale_at:
+            return []
+        self._stale_at = None
+        self.is_stale = True
+        return [Stale()]
+
+    def _confirm(self, now: float, message: Message) -> list[Output]:
+        """Postpone `Stale` or return `Current`, if the statuses are complete after a message."""
+        if isinstance(message, (HeartbeatMessage, SnapshotMessage)):
+            self._is_publisher_stale = message.positions.stale is True
+        if not self._statuses.has_joined or (self.is_stale and self._events.is_replaying):
+            return []
+        if self._snapshot.due is not None or self._is_publisher_stale:
+            if self._stale_at is None and not self.is_stale:  # the very first snapshot is stale
+                self._stale_at = now
+            return []
+        self._stale_at = now + STALE_S
+        was_stale = self.is_stale
+        self.is_stale = False
+        return [Current()] if was_stale else []
 
     def _is_expected(self, message: Message) -> bool:
         """Return False for a response that does not match the current request."""

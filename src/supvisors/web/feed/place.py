@@ -1,0 +1,91 @@
+"""The part of a message ID with which a client resumes on another host.
+
+The event numbers of all hosts would make an ID too long, so it has those of the `MARKS_MAX` hosts
+with the latest events. The place in the events of any other host follows from the time.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from supvisors.wire.dialect2 import Boots
+
+MARKS_MAX: Final = 8
+#: How much earlier than the previous host this host may have published an event, by their clocks.
+MARGIN_MS: Final = 2000
+#: A mark is a hash of an address, a hash of a boot ID, and a hexadecimal event number.
+_ADDRESS_DIGITS: Final = 4
+_RUN_DIGITS: Final = 10
+PLACE_PATTERN: Final = (
+    rf"[0-9a-f]{{0,32}}\.[0-9a-f]{{1,13}}(?:\.[0-9a-f]{{11,24}}){{0,{MARKS_MAX}}}"
+)
+
+Source = tuple[str, str, int]
+
+
+class Place(NamedTuple):
+    """The process events that a client has received, independently of any journal.
+
+    Attributes:
+        cluster: the ID of the cluster, or '' if it is unknown.
+        t: the publication time of the last event, as Unix time in ms; 0 if the place is unknown.
+        marks: the last event of each recently active host, latest first.
+    """
+
+    cluster: str = ""
+    t: int = 0
+    marks: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return ".".join((self.cluster, f"{self.t:x}", *self.marks))
+
+    @classmethod
+    def parse(cls, text: str) -> Place:
+        """Parse a text that matches `PLACE_PATTERN`."""
+        cluster, t, *marks = text.split(".")
+        return cls(cluster, int(t, 16), tuple(marks))
+
+    def after(self, source: Source, t: int) -> Place:
+        """Return the place after an event that was published at the time `t`."""
+        mark = f"{_run_hash(*source[:2])}{source[2]:x}"
+        address = mark[:_ADDRESS_DIGITS]
+        others = [each for each in self.marks if not each.startswith(address)]
+        return Place(self.cluster, max(self.t, t), (mark, *others[: MARKS_MAX - 1]))
+
+    def includes_last_event_of(self, other: Place) -> bool:
+        """Return whether a mark of this place covers the event that led to the other place."""
+        if not self.marks or not other.marks:
+            return False
+        last = other.marks[0]
+        return self._number_in(last[:_RUN_DIGITS]) >= int(last[_RUN_DIGITS:], 16)
+
+    def includes(self, source: Source) -> bool:
+        """Return whether a mark covers this event."""
+        return self._number_in(_run_hash(*source[:2])) >= source[2]
+
+    def has_address(self, address: str) -> bool:
+        """Return whether a mark refers to this host."""
+        prefix = _address_hash(address)
+        return any(mark.startswith(prefix) for mark in self.marks)
+
+    def sources_in(self, boots: Boots) -> Iterator[Source]:
+        """Yield the event ID of each mark whose run is in a journal's index."""
+        for address, runs in boots.items():
+            for run in runs:
+                if (number := self._number_in(_run_hash(address, run.id))) >= 0:
+                    yield address, run.id, number
+
+    def _number_in(self, run: str) -> int:
+        """Return the event number in the mark of a run, or -1 if it has no mark."""
+        numbers = (int(mark[_RUN_DIGITS:], 16) for mark in self.marks if mark.startswith(run))
+        return next(numbers, -1)
+
+
+def _address_hash(address: str) -> str:
+    return f"{zlib.crc32(address.encode()) >> 16:04x}"
+
+
+def _run_hash(address: str, boot: str) -> str:
+    return f"{_address_hash(address)}{zlib.crc32(boot.encode()) >> 8:06x}"
