@@ -113,6 +113,7 @@ nav:
       - Options: docs/options.md
       - Rules: docs/rules.md
       - Health status: docs/health-status.md
+      - Messages: docs/messages.md
       - Event protocol: wire/README.md
       - Python reference: docs/python-reference.md
       - HTTP API: docs/http-api.md

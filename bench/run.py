@@ -19,7 +19,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from bench import checks, idle, latency, log_viewer, mesh, scale
+from bench import checks, events, idle, latency, log_viewer, mesh, scale
 from bench.goals import Scorecard
 
 DEFAULT = ("latency", "idle", "checks", "logs")
@@ -44,6 +44,7 @@ def main(argv: list[str] | None = None) -> int:
         sources |= {"before": arguments.against.resolve()} if arguments.against else {}
         measures: dict[str, Callable[[], None]] = {
             "latency": lambda: latency.report(directory, samples=100 // divisor),
+            "events": lambda: events.report(score, sources, rounds=1 if arguments.quick else 5),
             "idle": lambda: idle.report(directory, seconds=30 // divisor),
             "checks": lambda: checks.report(score, directory, 1000 // divisor, 20 // divisor),
             "logs": lambda: log_viewer.report(score, seconds=20 // divisor),
