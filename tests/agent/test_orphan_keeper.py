@@ -22,7 +22,14 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.domain.model import ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand
+from supvisors.domain.runs import (
+    BY_COMMAND,
+    Instruction,
+    Instructions,
+    Phase,
+    ProcessCause,
+    RunCommand,
+)
 from supvisors.runtime.pid_table import PidEntry, start_time
 from supvisors.system.log import Log
 
@@ -69,7 +76,15 @@ class Orphans:
     ) -> None:
         timing = Timing(stopwaitsecs=wait_s)
         self.infos.append(
-            ProcessInfo("g", name, state, pid=pid, cause="a test", again=again, timing=timing)
+            ProcessInfo(
+                "g",
+                name,
+                state,
+                pid=pid,
+                last_cause=ProcessCause(text="a test"),
+                again=again,
+                timing=timing,
+            )
         )
 
     def end(self, with_supervisord: bool) -> None:
@@ -160,7 +175,7 @@ def test_each_orphan_exit_is_reported_once_and_the_last_one_ends_the_keeper(
         end = it.reported[-1]
         assert isinstance(end, ProcessChanged)
         assert (end.seq, end.number, end.boot) == (10, 7, "b")
-        assert (end.expected, end.again, end.cause) == (False, False, "a test")
+        assert (end.expected, end.again, end.cause.text) == (False, False, "a test")
         assert end.exit is not None
         assert "exit status unknown" in end.exit.spawn_error
         assert not it.ended.is_set()
@@ -206,7 +221,7 @@ def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
         assert child_started is not None
         keeper = it.keep()
         for name in ("stubborn", "leader", "leader"):
-            done = await keeper.do("stop", namespec=f"g:{name}", cause="an operator")
+            done = await keeper.do("stop", namespec=f"g:{name}", cause=BY_COMMAND)
             assert done.fault == ""
         await it.until(it.ended.is_set)
         for name in ("stubborn", "leader"):
@@ -214,7 +229,7 @@ def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
         await it.until(lambda: start_time(child) != child_started)
         assert it.running["stubborn"].wait() == -signal.SIGKILL
         assert isinstance(it.reported[-1], ProcessChanged)
-        assert it.reported[-1].cause == "an operator"
+        assert it.reported[-1].cause == BY_COMMAND
 
     run_scenario(scenario)
 

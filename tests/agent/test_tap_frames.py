@@ -39,6 +39,7 @@ from supvisors.core.protocol.inputs import (
     TapRecord,
 )
 from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState, Timing
+from supvisors.domain.runs import ProcessCause
 from supvisors.plugin.tap import ring as plugin
 
 BOOT = "0123456789abcdef"
@@ -64,7 +65,7 @@ RUNNING_INFO = ProcessInfo(
     7,
     9,
     ExitFacts(3, None, 12, ""),
-    "a rule",
+    ProcessCause(text="a rule"),
     2,
     timing=Timing(startsecs=5, startretries=6, stopwaitsecs=7),
 )
@@ -135,7 +136,20 @@ def event(**changed: Any) -> dict[str, Any]:
 def test_event_in_any_state_becomes_a_process_change_input(state: ProcessState) -> None:
     record = read("event", **event(state=int(state)))
     assert record_input("alpha", BOOT, record) == ProcessChanged(
-        "alpha", BOOT, 5, 11, "g", "n", state, True, 7, None, "a rule", 2, again=False, number=4
+        "alpha",
+        BOOT,
+        5,
+        11,
+        "g",
+        "n",
+        state,
+        True,
+        7,
+        None,
+        ProcessCause(text="a rule"),
+        2,
+        again=False,
+        number=4,
     )
 
 
@@ -193,7 +207,7 @@ def test_snapshot_is_rewound_to_the_process_list_before_the_replayed_records(
         RUNNING_INFO,
         state=ProcessState.STARTING,
         exit=None,
-        cause="a wish",
+        last_cause=ProcessCause(text="a wish"),
         restarts=1,
         again=True,
     )

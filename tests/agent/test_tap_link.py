@@ -27,7 +27,7 @@ from supvisors.core.protocol.inputs import (
     TapRecord,
 )
 from supvisors.domain.model import ProcessState
-from supvisors.domain.runs import Instructions
+from supvisors.domain.runs import Instructions, ProcessCause
 from supvisors.system.tasks import READ_SLICE_S
 from tests.agent.tapserver import (
     BOOT,
@@ -131,7 +131,8 @@ async def test_core_receives_the_snapshot_and_then_the_records(path: str) -> Non
         assert await agent.wait_for_inputs(4) == [("list", 0, None), 1, 2, 3]
         assert agent.received[1:] == [
             ProcessChanged(
-                *("alpha", BOOT, 1, 10, "g", "n", ProcessState.RUNNING, True, 7, None, "a test"),
+                *("alpha", BOOT, 1, 10, "g", "n", ProcessState.RUNNING, True, 7, None),
+                ProcessCause(text="a test"),
                 number=1,
             ),
             GroupRemoved("alpha", BOOT, 2, "g"),

@@ -61,7 +61,14 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.domain.model import ProcessState, SupvisorsState
-from supvisors.domain.runs import Origin, Phase, ProgramReport, Run, RunCommand
+from supvisors.domain.runs import (
+    Origin,
+    Phase,
+    ProcessCause,
+    ProgramReport,
+    Run,
+    RunCommand,
+)
 from supvisors.keys import KeyStore
 from supvisors.system.log import Log
 from tests.chaos.workload import APPLICATIONS, PROGRAMS, STOPPED_PROGRAM
@@ -252,7 +259,9 @@ class Hostile:
             identity, action, name, argument, leader, ticked.incarnation, ticked.heartbeat.number, 9
         )
         desired = (self._desired_state(),) if action == "desired" else ()
-        call = replace(call, request=request, desired=desired, cause="an operator")
+        call = replace(
+            call, request=request, desired=desired, cause=ProcessCause(text="an operator")
+        )
         if action in ("start", "stop", "cancel") and peer in self._supervisords:
             run = RunCommand(self._supervisords[peer], self._random.randint(1, 9), time.time_ns())
             call = replace(call, run=self._random.choice((run, None)))
@@ -309,7 +318,7 @@ class Hostile:
         change = ProcessChanged(
             *(self._own.name, "tap", self._seq, now_ns, ARGUMENT, name, state),
             pid=7,
-            cause="an operator",
+            cause=ProcessCause(text="an operator"),
             number=self._seq,
         )
         peer = self._peer()
@@ -341,7 +350,7 @@ class Hostile:
             self._seq += 1
             change = ProcessChanged(
                 *(self._own.name, "tap", self._seq, time.time_ns(), "g", "n", ProcessState.EXITED),
-                cause=LONG[: REQUEST_BYTES_MAX - 2000],
+                cause=ProcessCause(text=LONG[: REQUEST_BYTES_MAX - 2000]),
                 number=self._seq,
             )
             self._mesh.record(change)

@@ -291,7 +291,9 @@ def _pasts(draw: st.DrawFn) -> EventHistory:
             changed.pid if changed.state in PID_STATES else 0,
             address,
         )
-        events.append(PublishedEvent(number, body, changed.exit, changed.restarts, changed.cause))
+        events.append(
+            PublishedEvent(number, body, changed.exit, changed.restarts, changed.cause.text)
+        )
     incarnations = _few(st.tuples(_words, _published))
     return EventHistory(draw(_counts), address, draw(incarnations), tuple(events))
 

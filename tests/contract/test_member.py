@@ -31,7 +31,13 @@ from supvisors.core.protocol.messages import (
 )
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Machine
 from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessInfo, ProcessState
-from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, SELF_FENCE_MAX_S, ProgramReport
+from supvisors.domain.runs import (
+    PROGRAMS_MAX,
+    REPORTS_MAX,
+    SELF_FENCE_MAX_S,
+    ProcessCause,
+    ProgramReport,
+)
 from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
 
@@ -86,7 +92,9 @@ def test_a_lease_longer_than_any_self_fence_is_rejected() -> None:
 @pytest.mark.parametrize(
     "fields",
     [
-        {"cause": "x" * 60_000},
+        {"cause": ProcessCause(text="x" * 60_000)},
+        {"cause": ProcessCause(details="x" * 60_000)},
+        {"cause": ProcessCause(previous_address="x" * 60_000)},
         {"name": "x" * 60_000},
         {"state": ProcessState.EXITED, "exit": ExitFacts(spawn_error="x" * 60_000)},
     ],
@@ -191,7 +199,18 @@ def call(action: RpcAction, by: str, **fields: Any) -> CallEnvelope:
     cause = Cause(0, CauseKind.STOP, f"{by}#1", subject="shop:web")
     return CallEnvelope(
         replace(
-            Call("1", action, "shop:web", "", None, BOOT, 2, 5, "any wording", command=cause),
+            Call(
+                "1",
+                action,
+                "shop:web",
+                "",
+                None,
+                BOOT,
+                2,
+                5,
+                ProcessCause(text="any wording"),
+                command=cause,
+            ),
             **fields,
         )
     )
@@ -239,5 +258,7 @@ def test_history_event_that_clients_would_reject_is_dropped(fields: dict[str, An
 @pytest.mark.parametrize("command", [None, Cause(0, CauseKind.CLUSTER_END, f"{NAME}#1")])
 def test_text_of_a_cause_does_not_prove_its_author(command: Cause | None) -> None:
     member = Member(0)
-    member.send_envelope(call("stop", NAME, cause=f"operator {NAME}#1: stop", command=command))
+    member.send_envelope(
+        call("stop", NAME, cause=ProcessCause(text=f"operator {NAME}#1: stop"), command=command)
+    )
     assert member.dropped == {NOT_ITS_OWN: 1}

@@ -5,8 +5,8 @@ from __future__ import annotations
 from supvisors.core.protocol.inputs import LocalResult, MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, InstructPlugin, Output, RunLocal
-from supvisors.domain.model import BY_COMMAND
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND
 from tests.core.linked import LinkedCluster
 
 

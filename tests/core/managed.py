@@ -27,7 +27,6 @@ from supvisors.core.protocol.records import RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import IntentState, ProcessExplanation
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     ApplicationStatus,
     ExitFacts,
@@ -37,7 +36,14 @@ from supvisors.domain.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.domain.runs import Instruction, Instructions, RunCommand
+from supvisors.domain.runs import (
+    BY_COMMAND,
+    BY_NOTHING,
+    Instruction,
+    Instructions,
+    ProcessCause,
+    RunCommand,
+)
 from tests.core.fixed_rules import FixedRules
 from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap
@@ -58,7 +64,7 @@ class SentCommand:
     namespec: str
     address: str
     call_id: str
-    cause: str = ""
+    cause: ProcessCause = BY_NOTHING
     argument: str = ""
     run: RunCommand | None = None
 
@@ -263,7 +269,7 @@ class ManagedCluster(Stage):
         namespec: str,
         address: str,
         *states: S,
-        cause: str = "",
+        cause: ProcessCause = BY_NOTHING,
         expected: bool = True,
         again: bool = False,
         exit_facts: ExitFacts | None = None,

@@ -29,7 +29,6 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.messages import Heartbeat
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import (
-    BY_COMMAND,
     Body,
     ExitFacts,
     HealthState,
@@ -38,7 +37,7 @@ from supvisors.domain.model import (
     ProcessState,
     SupvisorsState,
 )
-from supvisors.domain.runs import RunCommand
+from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, ProcessCause, RunCommand
 from supvisors.runtime.run_tracker import RunTracker
 from tests.core.fixed_rules import FixedRules
 
@@ -110,7 +109,7 @@ class Tap:
         name = info.namespec
         if info.state in AWAKE and not runs.is_active(name):
             runs.gone(name)
-            if info.cause != BY_COMMAND or runs.start_manually(name) is not None:
+            if info.last_cause != BY_COMMAND or runs.start_manually(name) is not None:
                 runs.adopt(name)
         match info.state:
             case ProcessState.STARTING:
@@ -159,7 +158,7 @@ class Tap:
         pid: int = 0,
         expected: bool = True,
         exit_facts: ExitFacts | None = None,
-        cause: str = "",
+        cause: ProcessCause = BY_NOTHING,
         restarts: int = 0,
         again: bool = False,
     ) -> ProcessChanged:

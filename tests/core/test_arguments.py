@@ -12,8 +12,9 @@ from supvisors.core.protocol.inputs import CallReceived, DirectCommand
 from supvisors.core.protocol.messages import Call, Request, RequestAction
 from supvisors.core.protocol.outputs import RunLocal, SendCallResult
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
-from supvisors.domain.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
+from supvisors.domain.model import ExtraArgs, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 
@@ -181,7 +182,17 @@ def shut(allowed: ExtraArgs, by_rule: bool = True) -> ManagedCluster:
 def ask_of(it: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived:
     """Return a call from another host that starts web on alpha with extra arguments."""
     heartbeat = it.core._coordinator.heartbeats.next_number - 1
-    call = Call(f"{by}-{argument}", "start", WEB, argument, None, "1", heartbeat, 5, "forged text")
+    call = Call(
+        f"{by}-{argument}",
+        "start",
+        WEB,
+        argument,
+        None,
+        "1",
+        heartbeat,
+        5,
+        ProcessCause(text="forged text"),
+    )
     return CallReceived(
         by, replace(call, command=Cause(0, CauseKind.START, f"{by}#1", subject=WEB))
     )
@@ -191,7 +202,9 @@ def test_cause_of_a_direct_start_is_formatted_by_the_called_host(it: ManagedClus
     it.forget()
     it.handle_input(ask_of(it, ""))
     assert [each.cause for each in of(RunLocal, it.outputs)] == [
-        f"an operator started {WEB} [details: start_process request gamma#1]"
+        ProcessCause(
+            CauseCode.OPERATOR, f"an operator started {WEB}", "start_process request gamma#1"
+        )
     ]
 
 

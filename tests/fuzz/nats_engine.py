@@ -25,6 +25,7 @@ from supvisors.core.protocol.inputs import LeaseResult
 from supvisors.core.protocol.messages import HistoryQuery, LeaseValue
 from supvisors.core.protocol.outputs import ReadLease, WriteLease
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
+from supvisors.domain.runs import BY_NOTHING
 from supvisors.journal.outbox import read_history
 from supvisors.wire.dialect2 import encode_record
 from tests.contract.anything import Anything
@@ -57,7 +58,9 @@ RELAYED: Final = [
 
 def _record(number: int) -> bytes:
     _, body = wire.encode(ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, "m"))
-    return encode_record(number, 1000, ("m", "b1", number), ProcessFacts.of(None, 0, ""), body)
+    return encode_record(
+        number, 1000, ("m", "b1", number), ProcessFacts.of(None, 0, BY_NOTHING), body
+    )
 
 
 class NatsTarget(FuzzTarget):

@@ -147,7 +147,7 @@ def test_lost_processes_do_not_evict_the_other_entries(tmp_path: Path) -> None:
     for found in (history.since(0), SystemHistory(harness.journal).since(0)):
         assert len(found) == HISTORY_ENTRIES_MAX + 1
         assert found[0].kind == "loss"
-        assert found[1][1:] == ("process", "a:10", "FATAL", "lost", True, "process_presumed_ended")
+        assert found[1][1:7] == ("process", "a:10", "FATAL", "lost", True, "process_presumed_ended")
     harness.close()
 
 

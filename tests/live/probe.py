@@ -10,6 +10,7 @@ from typing import Any
 
 from supvisors import __version__
 from supvisors.agent.input_trace import TRACE_VARIABLE
+from supvisors.runtime.run_json import cause_from_json
 from tests.live.harness import LiveHost, wait_for
 
 
@@ -60,7 +61,7 @@ class InputLog:
 
 
 #: The fields of a process that a `ProcessChanged` input updates.
-CHANGED = ("state", "expected", "pid", "cause", "restarts", "again")
+CHANGED = ("state", "expected", "pid", "restarts", "again")
 
 
 def recorded(found: bytes) -> tuple[list[dict[str, Any]], int]:
@@ -73,8 +74,15 @@ def recorded(found: bytes) -> tuple[list[dict[str, Any]], int]:
     lines = []
     for line in complete.splitlines():
         with suppress(ValueError):
-            lines.append(json.loads(line))
+            lines.append(json.loads(line, object_hook=_with_cause))
     return lines, len(complete) + len(newline)
+
+
+def _with_cause(found: dict[str, Any]) -> dict[str, Any]:
+    """Convert the array of a cause, so that tests can compare it with a constant."""
+    for key in found.keys() & {"cause", "last_cause"}:
+        found[key] = cause_from_json(found[key])
+    return found
 
 
 def replayed(lines: Iterable[dict[str, Any]]) -> dict[str, dict[str, Any]]:
@@ -93,7 +101,7 @@ def replayed(lines: Iterable[dict[str, Any]]) -> dict[str, dict[str, Any]]:
                 leave(line["group"])
             case "ProcessChanged":
                 process = processes[f"{line['group']}:{line['name']}"]
-                process.update({k: line[k] for k in CHANGED})
+                process.update({k: line[k] for k in CHANGED}, last_cause=line["cause"])
         for process in line.get("processes", []):
             processes[f"{process['group']}:{process['name']}"] = dict(process)
     return processes

@@ -10,7 +10,8 @@ import json
 
 import pytest
 
-from supvisors.domain.model import BY_AUTORESTART, BY_COMMAND, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import BY_AUTORESTART, BY_COMMAND
 from tests.live.harness import LiveHost
 from tests.live.probe import Probe
 from tests.ports import free_port

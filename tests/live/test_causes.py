@@ -11,13 +11,16 @@ from typing import Any
 
 import pytest
 
-from supvisors.domain.model import (
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import (
     BY_AUTORESTART,
     BY_AUTOSTART,
     BY_COMMAND,
+    BY_NOTHING,
     BY_RELOAD,
     BY_SHUTDOWN,
-    ProcessState,
+    CauseCode,
+    ProcessCause,
 )
 from tests.live.harness import LiveHost
 from tests.live.probe import Probe
@@ -30,6 +33,10 @@ STOPPED = ProcessState.STOPPED
 EXITED = ProcessState.EXITED
 FATAL = ProcessState.FATAL
 
+A_RULE = ProcessCause(CauseCode.AUTOMATIC, "a rule")
+CONCILIATION = ProcessCause(CauseCode.CONFLICT, "conciliation", "SENICIDE")
+FAILOVER = ProcessCause(CauseCode.HOST_LOST, "moved", "RESTART_PROCESS", "beta")
+
 SLEEPER = """
     [program:sleeper]
     command = sleep 1000
@@ -40,14 +47,14 @@ SLEEPER = """
 """
 
 
-def changes(probe: Probe, name: str) -> list[tuple[int, str, int, bool]]:
+def changes(probe: Probe, name: str) -> list[tuple[int, ProcessCause, int, bool]]:
     """Return the state, cause, restart count and restart flag of each event of a process."""
     lines = probe.inputs.lines("ProcessChanged", name=name)
     return [(i["state"], i["cause"], i["restarts"], i["again"]) for i in lines]
 
 
-def cause_of(probe: Probe, count: int = 1, **keys: object) -> str:
-    cause: str = probe.inputs.wait("ProcessChanged", count, **keys)["cause"]
+def cause_of(probe: Probe, count: int = 1, **keys: object) -> ProcessCause:
+    cause: ProcessCause = probe.inputs.wait("ProcessChanged", count, **keys)["cause"]
     return cause
 
 
@@ -60,7 +67,7 @@ def kill(host: LiveHost, probe: Probe, count: int) -> None:
 
 def start_quick(probe: Probe) -> None:
     """Start the program that exits at once: supervisord may see its end before it answers."""
-    fault, _ = probe.do("start", namespec="quick", cause="a rule")
+    fault, _ = probe.do("start", namespec="quick", cause=A_RULE)
     assert fault in ("", "SPAWN_ERROR")
 
 
@@ -90,17 +97,17 @@ def test_agent_and_supervisorctl_commands_report_their_own_cause(
     kill(host, probe, 1)
     probe.inputs.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
     host.wait_executed()
-    assert probe.do("stop", namespec="sleeper", cause="conciliation") == ("", "")
+    assert probe.do("stop", namespec="sleeper", cause=CONCILIATION) == ("", "")
     probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
-    assert probe.do("start", namespec="sleeper", cause="rule of rank 2") == ("", "")
+    assert probe.do("start", namespec="sleeper", cause=FAILOVER) == ("", "")
     probe.inputs.wait("ProcessChanged", 3, name="sleeper", state=RUNNING)
     host.wait_executed()
     host.ctl("restart", "sleeper")
     probe.inputs.wait("ProcessChanged", 4, name="sleeper", state=RUNNING)
     assert changes(probe, "sleeper")[3:] == [
         *((state, BY_AUTORESTART, 1, False) for state in (STARTING, RUNNING)),
-        *((state, "conciliation", 1, False) for state in (STOPPING, STOPPED)),
-        *((state, "rule of rank 2", 0, False) for state in (STARTING, RUNNING)),
+        *((state, CONCILIATION, 1, False) for state in (STOPPING, STOPPED)),
+        *((state, FAILOVER, 0, False) for state in (STARTING, RUNNING)),
         *((state, BY_COMMAND, 0, False) for state in (STOPPING, STOPPED)),
         *((state, BY_COMMAND, 0, False) for state in (STARTING, RUNNING)),
     ]
@@ -121,7 +128,7 @@ def test_start_retry_keeps_the_cause_of_the_first_attempt(host: LiveHost, probe:
     start_quick(probe)
     probe.inputs.wait("ProcessChanged", name="quick", state=FATAL)
     assert changes(probe, "quick") == [
-        (state, "a rule", 0, False) for state in (STARTING, BACKOFF, STARTING, BACKOFF, FATAL)
+        (state, A_RULE, 0, False) for state in (STARTING, BACKOFF, STARTING, BACKOFF, FATAL)
     ]
 
 
@@ -162,23 +169,23 @@ BACKS_OFF = """
 
 @pytest.mark.parametrize(("action", "cause"), [("restart", BY_RELOAD), ("shutdown", BY_SHUTDOWN)])
 def test_reload_and_shutdown_are_reported_as_stop_causes(
-    host: LiveHost, probe: Probe, action: str, cause: str
+    host: LiveHost, probe: Probe, action: str, cause: ProcessCause
 ) -> None:
     host.write(SLEEPER.format(autorestart="true") + BACKS_OFF)
     host.start()
     start_quick(probe)
-    assert cause_of(probe, name="quick", state=BACKOFF) == "a rule"
+    assert cause_of(probe, name="quick", state=BACKOFF) == A_RULE
     probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
     host.wait_executed()
     probe.send({"do": action})
     for state in (STOPPING, STOPPED):
         assert cause_of(probe, name="sleeper", state=state) == cause
-    assert cause_of(probe, name="quick", state=FATAL) == cause, "it is given up, not stopped"
+    assert cause_of(probe, name="quick", state=FATAL) == A_RULE, "it is given up, not stopped"
     if action == "shutdown":
         host.wait_ended()
         return
     reset = probe.inputs.wait("GroupsReset")
-    assert {process["cause"] for process in reset["processes"]} == {""}
+    assert {process["last_cause"] for process in reset["processes"]} == {BY_NOTHING}
     host.wait_ready()
 
 
@@ -194,7 +201,7 @@ def test_process_snapshot_includes_cause_restart_count_and_timing(
     again = probe.inputs.wait("ProcessListLoaded", 2)
     timing = {"startsecs": 0, "startretries": 7, "stopwaitsecs": 11, "priority": 999}
     assert _process(again)["timing"] == timing
-    assert (_process(again)["cause"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
+    assert (_process(again)["last_cause"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
 
 
 def _process(loaded: dict[str, Any]) -> dict[str, Any]:

@@ -12,13 +12,8 @@ import signal
 
 import pytest
 
-from supvisors.domain.model import (
-    BY_AUTORESTART,
-    BY_AUTOSTART,
-    BY_COMMAND,
-    BY_SURVIVAL,
-    ProcessState,
-)
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND
 from tests.live.harness import BASE, LiveHost, alive, wait_for
 from tests.live.probe import Probe
 
@@ -84,10 +79,10 @@ def test_running_orphan_is_adopted_and_not_started_again(
     assert copies(host) == [sleeper]
     loaded = probe.inputs.wait("ProcessListLoaded", 2)
     (reported,) = [p for p in loaded["processes"] if p["name"] == "sleeper"]
-    assert (reported["state"], reported["pid"], reported["cause"]) == (
+    assert (reported["state"], reported["pid"], reported["last_cause"]) == (
         RUNNING,
         sleeper,
-        BY_SURVIVAL,
+        BY_AUTOSTART._replace(text="supervisord: it outlived the supervisord that started it"),
     )
     assert reported["event_ns"] > 0
     (report,) = loaded["reports"]
@@ -135,7 +130,10 @@ def test_adopted_process_with_a_pending_stop_is_not_restarted(host: LiveHost, pr
     assert host.info("sleeper")["pid"] == pid
     os.kill(pid, signal.SIGTERM)
     stop = probe.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
-    assert stop["cause"] == "an operator stopped it under the previous supervisord"
+    assert stop["cause"][:2] == (
+        "operator",
+        "an operator stopped it under the previous supervisord",
+    )
     assert stop["report"]["run"]["phase"] == "stopped_by_command"
     assert copies(host) == []
 
@@ -218,7 +216,7 @@ def test_orphan_that_exited_before_adoption_is_autostarted(host: LiveHost, probe
     wait_for(lambda: not alive(pid), "it ends")
     host.start()
     reported = probe.inputs.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
-    assert reported["cause"] == BY_AUTOSTART
+    assert reported["last_cause"] == BY_AUTOSTART
     assert copies(host) == [reported["pid"]]
 
 

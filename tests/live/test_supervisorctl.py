@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from supervisor.supervisorctl import LSBInitExitStatuses
 
-from supvisors.domain.model import BY_AUTOSTART
+from supvisors.domain.runs import BY_AUTOSTART
 from tests.live.harness import BASE, LiveHost, wait_for
 
 PLUGIN = """
@@ -65,8 +65,8 @@ def test_supervisorctl_queries_print_the_cluster_state(serving: LiveHost) -> Non
     assert "application_name: camera" in ctl(serving, "sapplication_rules", "camera")
     assert "process_name: camera" in ctl(serving, "sprocess_rules", "camera")
     assert ctl(serving, "splans") == ctl(serving, "sconflicts") == "none\n"
-    assert f"why: {BY_AUTOSTART}" in ctl(serving, "swhy", "camera")
-    assert f"cause: {BY_AUTOSTART}" in ctl(serving, "sprocess_facts", "camera")
+    assert f"why: {BY_AUTOSTART.text}" in ctl(serving, "swhy", "camera")
+    assert f"cause: {BY_AUTOSTART.text}" in ctl(serving, "sprocess_facts", "camera")
     serving.wait_output("camera", "seen")
     assert ctl(serving, "stail", "--bytes=5", "camera") == "seen\n"
     assert "supvisors commands" in ctl(serving, "help")

@@ -13,7 +13,8 @@ from xmlrpc.client import Fault, ServerProxy, dumps, loads
 
 import pytest
 
-from supvisors.domain.model import BY_COMMAND, BY_LOCAL_COMMAND, ProcessState
+from supvisors.domain.model import ProcessState
+from supvisors.domain.runs import BY_COMMAND, BY_LOCAL_COMMAND
 from tests.live.harness import BASE, LiveHost
 from tests.live.probe import Probe
 from tests.ports import free_port
@@ -149,5 +150,5 @@ def test_cross_site_browser_requests_cannot_control_the_cluster(
         reported = probe.inputs.wait(
             "ProcessChanged", count, name="sleeper", state=ProcessState.STOPPED
         )
-        assert (count, reported["cause"]) == (count, cause)
+        assert (count, reported["cause"]) == (count, cause.text)
         probe.host.rpc().supervisor.startProcess("sleeper")

@@ -19,14 +19,8 @@ from supvisors.core.protocol.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.domain.model import (
-    BY_AUTORESTART,
-    AddressState,
-    AddressStatus,
-    ProcessInfo,
-    ProcessState,
-    Timing,
-)
+from supvisors.domain.model import AddressState, AddressStatus, ProcessInfo, ProcessState, Timing
+from supvisors.domain.runs import BY_AUTORESTART
 from tests.memory_bus import Network
 from tests.sim.scheduler import Scheduler
 
@@ -38,7 +32,7 @@ _PROCESS = ProcessInfo(
     "",
     ProcessState.RUNNING,
     event_ns=1_700_000_000 * 10**9,
-    cause=BY_AUTORESTART,
+    last_cause=BY_AUTORESTART,
     restarts=1,
     timing=Timing(5, 5, 30),
     program="background_worker",

@@ -14,18 +14,24 @@ from random import Random
 from typing import Final, Literal
 
 from supvisors.core.protocol.inputs import ProcessChanged, ProcessListLoaded, TapRecord
-from supvisors.domain.model import (
+from supvisors.domain.model import ExitFacts, ProcessInfo, ProcessState
+from supvisors.domain.runs import (
     BY_AUTORESTART,
     BY_AUTOSTART,
     BY_COMMAND,
+    BY_NOTHING,
     BY_RELOAD,
     BY_SELF_FENCE,
     BY_SHUTDOWN,
-    ExitFacts,
-    ProcessInfo,
-    ProcessState,
+    CauseCode,
+    CheckOutcome,
+    Instructions,
+    Phase,
+    ProcessCause,
+    ProgramReport,
+    Run,
+    RunCommand,
 )
-from supvisors.domain.runs import CheckOutcome, Instructions, Phase, ProgramReport, Run, RunCommand
 from supvisors.runtime.run_tracker import RunTracker
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
@@ -55,7 +61,7 @@ class Running:
 
     change_count: int = 0
     failures: int = 0
-    cause: str = ""
+    cause: ProcessCause = BY_NOTHING
     restarts: int = 0
     origin: Origin = Origin.AUTOSTART
     stop: Ending | None = Ending.STOPPED_BY_SUPERVISORCTL
@@ -243,14 +249,16 @@ class Supervisord:
         elif runs and draw < self._workload.manual_actions + self._workload.crashes:
             self._end(key, expected=self._rng.random() < 0.1)
 
-    def execute(self, action: str, key: Key, cause: str, run: RunCommand | None = None) -> str:
+    def execute(
+        self, action: str, key: Key, cause: ProcessCause, run: RunCommand | None = None
+    ) -> str:
         """Perform an agent's `start`, `stop` or `cancel`; return the fault, '' for none."""
         fault = self._execute(action, key, cause, run)
         self._watch_lease()
         self._publish_reports()
         return fault
 
-    def _execute(self, action: str, key: Key, cause: str, run: RunCommand | None) -> str:
+    def _execute(self, action: str, key: Key, cause: ProcessCause, run: RunCommand | None) -> str:
         name = ":".join(key)
         is_repeated = run is not None and self.runs.is_last_run(name, run)
         if action == "cancel" or self.leaving is not None or (self.is_dead and action == "start"):
@@ -285,7 +293,8 @@ class Supervisord:
         if run and not self.is_dead and self.runs.restart_unhealthy(name, run.execution_id):
             self._recorder.stopped_unhealthy(key)
             is_restart = self.runs.is_health_restarting(name)
-            self._stop_process(key, run.health_reason, None if is_restart else Ending.CRASHED)
+            cause = ProcessCause(CauseCode.UNHEALTHY, run.health_reason)
+            self._stop_process(key, cause, None if is_restart else Ending.CRASHED)
 
     def _is_restarting(self, key: Key) -> bool:
         return self.tap.known[key].state is S.STOPPING and self._programs[key].stop is None
@@ -329,7 +338,7 @@ class Supervisord:
             info = self.tap.known[key]
             self.change(key, S.EXITED, expected=info.expected, exit_facts=info.exit)
 
-    def _start(self, key: Key, cause: str, origin: Origin) -> None:
+    def _start(self, key: Key, cause: ProcessCause, origin: Origin) -> None:
         """Spawn the process of a run that the tracker has admitted."""
         program = self._programs[key]
         state = self.tap.known[key].state
@@ -393,14 +402,16 @@ class Supervisord:
             case autorestart:
                 return autorestart == "always"
 
-    def _stop(self, key: Key, cause: str, ending: Ending, caller: int | None = None) -> None:
+    def _stop(
+        self, key: Key, cause: ProcessCause, ending: Ending, caller: int | None = None
+    ) -> None:
         """Execute Supervisor's own stop, which skips a process that waits for `autorestart`."""
         is_awake = self.tap.known[key].state in (S.STARTING, S.RUNNING, S.BACKOFF)
         if is_awake or self._is_restarting(key):
             self.runs.stop_locally(":".join(key), caller)
             self._stop_process(key, cause, ending)
 
-    def _stop_process(self, key: Key, cause: str, ending: Ending | None) -> None:
+    def _stop_process(self, key: Key, cause: ProcessCause, ending: Ending | None) -> None:
         """Stop a process, which takes its time. `ending` is None if the run continues."""
         info = self.tap.known[key]
         self._programs[key].cause = cause

@@ -64,7 +64,7 @@ def test_reason_of_a_command_names_the_operator(tab: Tab, shop: Shop) -> None:
 def test_reason_after_a_crash(tab: Tab, shop: Shop) -> None:
     crash(shop.cluster, DB, "beta")
     expect_reason(tab, DB, f"Restarted after {DB} failed on beta")
-    assert "[details: RESTART_PROCESS]" in why(shop, DB)
+    assert "'details': 'RESTART_PROCESS'" in why(shop, DB)
     tab.row(DB).get_by_role("link").first.click()
     expect(tab.page.get_by_text("Last decision")).to_be_visible()
     expect(tab.page.get_by_text("it was started on beta")).to_be_visible()
@@ -77,7 +77,7 @@ def test_reason_after_a_conflict(tab: Tab, shop: Shop) -> None:
     expect(tab.main).to_contain_text(f"ore than one host ran {DB}")
     expect(tab.main).not_to_contain_text(TECHNICAL)
     wait_copies(shop.cluster, DB, ["beta"])
-    assert "[details: INFANTICIDE]" in why(shop, DB)
+    assert "'details': 'INFANTICIDE'" in why(shop, DB)
 
 
 def test_reason_after_a_drain(tab: Tab, shop: Shop) -> None:
@@ -103,10 +103,10 @@ def test_reason_after_the_loss_of_a_host(tab: Tab, shop: Shop) -> None:
     tab.page.set_viewport_size({"width": 1440, "height": 800})
     cell = tab.row(DB).locator(".col-reason")
     assert cell.evaluate("(cell) => cell.scrollWidth - cell.clientWidth") == 0
-    assert "[details: RESTART_PROCESS]" in why(shop, DB)
+    assert "'details': 'RESTART_PROCESS'" in why(shop, DB)
 
     for view in ("overview", "application?name=tool", "application?name=tool&section=processes"):
         tab.go(view)
         expect(tab.main).to_contain_text("Not moved because it has no failover rule")
         expect(tab.main).not_to_contain_text(TECHNICAL)
-    assert "[details: running_failure_strategy is CONTINUE" in why(shop, "tool:idle")
+    assert "'details': 'running_failure_strategy is CONTINUE" in why(shop, "tool:idle")

@@ -35,7 +35,8 @@ def test_a_command_is_executed_and_logged_with_its_caller(host: Host) -> None:
         request = answer.json["request"]
         (facts,) = host.alice.get("processes/radio:radio/facts").json
         assert facts["cause"].startswith(f"an operator (alice by http) {action}")
-        assert f"[details: {action}_process request {request}" in facts["cause"]
+        assert f"{action}_process request {request}" in facts["cause_details"]
+        assert facts["cause_code"] == "operator"
         wait_for(lambda: f"outcome=OK request={request}" in host.log())  # noqa: B023
     assert "by=alice role=operate from=127.0.0.1 command=stop_process" in host.log()
     reported = [

@@ -337,6 +337,7 @@ class Agent:
         match output:
             case _ if isinstance(output, EventOutput):
                 self._router.publish(output)
+                self._events.history.add_crash(output)
                 self._control_socket.changed()
             case LogEntry():
                 self._log.write(output.level, output.reason, output.facts)

@@ -23,14 +23,13 @@ from supvisors.core.protocol.inputs import (
     SupervisordDied,
 )
 from supvisors.domain.model import (
-    BY_SELF_FENCE,
     PRESENT_STATES,
     ExitFacts,
     ProcessInfo,
     ProcessState,
     namespec,
 )
-from supvisors.domain.runs import Instructions
+from supvisors.domain.runs import BY_SELF_FENCE, Instructions, ProcessCause
 from supvisors.runtime.liveness_probe import ProbeEndpoint, ProbePort
 from supvisors.runtime.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.runtime.process_group import ProcessGroup
@@ -260,9 +259,7 @@ class OrphanKeeper:
             )
             return DoneFrame(0, "FAILED", text)
         self._runs.stop_by_command(name, command)
-        self._report_state(
-            name, ProcessState.STOPPING, entry.pid, cause=str(arguments.get("cause", ""))
-        )
+        self._report_state(name, ProcessState.STOPPING, entry.pid, cause=arguments.get("cause"))
         self._kill_after_timeout(entry)
         return DoneFrame(0)
 
@@ -281,10 +278,12 @@ class OrphanKeeper:
             self._runs.stop_locally(name)
             self._kill_after_timeout(entry)
         elif not self._runs.is_active(name):
-            self._report_state(name, ProcessState.STOPPING, entry.pid, cause=entry.stopping)
+            cause = entry.cause if entry.stopping else None
+            self._report_state(name, ProcessState.STOPPING, entry.pid, cause=cause)
             self._kill_after_timeout(entry)
         elif info is None or info.state is not ProcessState.RUNNING:
-            self._report_state(name, ProcessState.RUNNING, entry.pid)
+            cause = entry.cause if entry.cause.text else None
+            self._report_state(name, ProcessState.RUNNING, entry.pid, cause=cause)
         # Some kernels and Python builds have no pidfd. The process is then polled every second.
         with contextlib.suppress(OSError, AttributeError):
             fd = os.pidfd_open(entry.pid)
@@ -386,7 +385,7 @@ class OrphanKeeper:
         *,
         expected: bool | None = None,
         exit_facts: ExitFacts | None = None,
-        cause: str = "",
+        cause: ProcessCause | None = None,
     ) -> None:
         group, _, process = name.partition(":")
         before = self._infos.get(name, ProcessInfo(group, process, ProcessState.STOPPED))
@@ -405,7 +404,7 @@ class OrphanKeeper:
             expected,
             pid,
             exit_facts,
-            cause or before.cause,
+            cause or before.last_cause,
             before.restarts,
             number=self._number,
             report=self._runs.take_change(name),

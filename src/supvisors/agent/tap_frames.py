@@ -32,7 +32,7 @@ from supvisors.domain.model import (
     Timing,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ProgramKind, ProgramReport
+from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 4
@@ -47,8 +47,10 @@ class ExitFrame(msgspec.Struct):
     spawn_error: str = ""
 
 
+#: A plugin of version 2.0, which runs until its supervisord restarts, has only texts of its own.
+CauseFrame = ProcessCause | str
 #: A process before an event: state, expected, pid, timestamp, exit, cause, restarts, again.
-Was = tuple[int, bool, int, int, ExitFrame | None, str, int, bool]
+Was = tuple[int, bool, int, int, ExitFrame | None, CauseFrame, int, bool]
 
 
 class ProcessFrame(msgspec.Struct):
@@ -61,7 +63,7 @@ class ProcessFrame(msgspec.Struct):
     pid: int
     event_ns: int
     exit: ExitFrame | None
-    cause: str
+    cause: CauseFrame
     restarts: int
     again: bool
     timing: tuple[int, int, int]
@@ -141,7 +143,7 @@ class EventFrame(msgspec.Struct, tag="event"):
     expected: bool
     pid: int
     exit: ExitFrame | None
-    cause: str
+    cause: CauseFrame
     restarts: int
     again: bool
     was: Was
@@ -275,7 +277,7 @@ def record_input(address: str, boot: str, record: Record) -> TapRecord:
                 expected=record.expected,
                 pid=record.pid,
                 exit=_exit(record.exit),
-                cause=record.cause[:TEXT_LENGTH_MAX],
+                cause=_cause(record.cause),
                 restarts=record.restarts,
                 again=record.again,
                 number=record.number,
@@ -332,7 +334,7 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
         pid=pid,
         event_ns=event_ns,
         exit=_exit(exit_frame),
-        cause=cause[:TEXT_LENGTH_MAX],
+        last_cause=_cause(cause),
         restarts=restarts,
         again=again,
         timing=after.timing if after is not None else DEFAULT_TIMING,
@@ -356,7 +358,7 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         pid=frame.pid,
         event_ns=frame.event_ns,
         exit=_exit(frame.exit),
-        cause=frame.cause[:TEXT_LENGTH_MAX],
+        last_cause=_cause(frame.cause),
         restarts=frame.restarts,
         again=frame.again,
         timing=Timing(*frame.timing, frame.priority),
@@ -365,6 +367,11 @@ def _info(frame: ProcessFrame) -> ProcessInfo:
         has_log=frame.has_log,
         kind=frame.kind,
     )
+
+
+def _cause(frame: CauseFrame) -> ProcessCause:
+    code, text, details, previous = ProcessCause(text=frame) if isinstance(frame, str) else frame
+    return ProcessCause(code, text[:TEXT_LENGTH_MAX], details[:TEXT_LENGTH_MAX], previous)
 
 
 def _exit(frame: ExitFrame | None) -> ExitFacts | None:

@@ -71,7 +71,8 @@ class PlanBody(TypedDict):
     """A plan in progress: a sequence of starts and stops that the master is executing.
 
     `cause` is the kind of command or event, such as `stop_process`, `drain` or `host_lost`, and
-    `address` is the host that it names, or empty.
+    `address` is the host that it names, or empty. `waits` repeats the readiness checks and the
+    requirements that `why` lists after the cause.
     """
 
     plan_id: str
@@ -82,6 +83,7 @@ class PlanBody(TypedDict):
     active: list[str]
     waiting: list[str]
     why: str
+    waits: list[str]
 
 
 class IntentBody(TypedDict):
@@ -295,10 +297,12 @@ class AvailabilityBody(TypedDict):
 
 
 class HistoryEntryBody(TypedDict):
-    """One history entry about a host, an election, a plan, a conflict or a command.
+    """One history entry about a host, an election, a plan, a conflict, a command or a crash.
 
     `failure` is true if the entry reports a failure, such as a lost host or a conflict.
     `code` names the event, such as `host_lost`. It is empty if version 1.0 wrote the entry.
+    An entry of the kind `crash` stands for `count` crashes on the host `address`, from `first_ms`
+    to `date_ms`. A further crash replaces it with an entry that has the same `first_ms`.
     """
 
     date_ms: int
@@ -308,6 +312,9 @@ class HistoryEntryBody(TypedDict):
     what: str
     why: str
     failure: bool
+    address: str
+    count: int
+    first_ms: int
 
 
 #: The `restart_limit` of a rule that has none. XML-RPC has no null value.
@@ -379,7 +386,8 @@ class PlaceBody(TypedDict):
 
 
 TransitionBody = TypedDict(
-    "TransitionBody", {"date_ms": int, "address": str, "from": str, "to": str, "why": str}
+    "TransitionBody",
+    {"date_ms": int, "address": str, "from": str, "to": str, "why": str, "details": str},
 )
 
 
@@ -387,13 +395,15 @@ class SlotBody(TypedDict):
     """The state of one instance of a program, with the reason for that state.
 
     `replica` is the instance's host if the program runs on several. `why` is the fact that decides
-    the state. `hint` is what an operator can do, or empty.
+    the state, and `details` names the option behind it. `hint` is what an operator can do. Both may
+    be empty.
     """
 
     replica: str
     state: str
     reason: str
     why: str
+    details: str
     hint: str
 
 
@@ -446,7 +456,11 @@ class ProcessReasonBody(TypedDict):
 
 
 class FactsBody(StateBody):
-    """The state and the last exit of one process on one host."""
+    """The state and the last exit of one process on one host.
+
+    `cause` explains the state in a sentence, and `cause_details` names the request and the
+    strategy. `cause_code` and `previous_address` are as in the `facts` of an event.
+    """
 
     application_name: str
     process_name: str
@@ -460,6 +474,9 @@ class FactsBody(StateBody):
     spawn_error: str
     restarts: int
     cause: str
+    cause_code: str
+    cause_details: str
+    previous_address: str
     decided: str
     health: str
     health_reason: str

@@ -75,6 +75,7 @@ from supvisors.domain.runs import (
     PROGRAMS_MAX,
     REPORTS_MAX,
     SELF_FENCE_MAX_S,
+    ProcessCause,
     ProgramReport,
     Run,
 )
@@ -178,6 +179,7 @@ def check_call(call: Call) -> None:
     for record in call.desired:
         check_desired(record)
     _check_run_command(call)
+    _check_previous_address(call.cause)  # the called host truncates the texts
     if call.command is not None:  # it only describes the call, so it has no timestamp
         check_range(call.command.timestamp, call.command.at_a_time, maximum=0)
 
@@ -414,7 +416,7 @@ def _check_tap_record(record: TapRecord) -> None:
             check_range(record.number, record.restarts, maximum=PUBLISHED_MAX)
             check_range(record.pid, maximum=CODE_MAX)
             check_process_names("a group or process name", record.group, record.name)
-            check_texts(record.cause)
+            _check_cause(record.cause)
             _check_expected(record.state, record.expected)
             _check_exit(record.exit)
             if record.report is not None:
@@ -474,11 +476,22 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
             check_range(timing.startsecs, timing.startretries, timing.stopwaitsecs)
             check_range(process.index or 0)
             check_process_names("a group or process name", process.group, process.name)
-            check_texts(process.cause, process.program)
+            check_texts(process.program)
+            _check_cause(process.last_cause)
             _check_expected(process.state, process.expected)
             _check_exit(process.exit)
         except InvalidValueError as error:
             raise InvalidValueError(f"{error} in the process {process.namespec[:80]!r}") from None
+
+
+def _check_cause(cause: ProcessCause) -> None:
+    check_texts(cause.text, cause.details)
+    _check_previous_address(cause)
+
+
+def _check_previous_address(cause: ProcessCause) -> None:
+    if cause.previous_address:
+        check_names("the previous host of a process", cause.previous_address)
 
 
 def _check_expected(state: ProcessState, expected: bool) -> None:

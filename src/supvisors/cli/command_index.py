@@ -53,7 +53,7 @@ INDEX: Final = {
         "why": ("commands.why",
             "Explain why a program is in its current state.", True),
         "history": ("commands.history",
-            "Show past host failures, elections and operator commands.", False),
+            "Show past crashes, host failures, elections and commands.", False),
         "what-if": ("commands.what_if",
             "Preview the effect of a command or of a host failure.", False),
         "conciliate": ("commands.conflicts",

@@ -55,13 +55,13 @@ from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.history import remember
 from supvisors.core.state.process import Process
 from supvisors.domain.model import (
-    BY_SHUTDOWN,
     ConciliationStrategy,
     ExtraArgs,
     ProcessInfo,
     StartingStrategy,
     SupvisorsState,
 )
+from supvisors.domain.runs import BY_SHUTDOWN
 
 _ORDERED_STOPS: Final = ("stop_application", "stop_all_applications")
 _STOP_TRIGGERS: Final = {

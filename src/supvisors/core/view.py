@@ -65,6 +65,7 @@ class PlanStatus:
         waiting: the namespecs that are still waiting to start or stop.
         active: the namespecs that are starting or stopping.
         cause, address: the `kind` and `address` of its `Cause`.
+        waits: the readiness checks and requirements that it waits for. `why` includes them.
     """
 
     plan_id: str
@@ -75,6 +76,7 @@ class PlanStatus:
     why: str = ""
     cause: str = ""
     address: str = ""
+    waits: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,6 +206,7 @@ class SlotStatus:
         text: a message that explains the state.
         hint: what an operator can do about it, or ''.
         subject: the host, process or application that the reason is about, or ''.
+        details: the option or strategy behind the state, or ''.
     """
 
     replica: str
@@ -212,6 +215,7 @@ class SlotStatus:
     text: str
     hint: str
     subject: str = ""
+    details: str = ""
 
 
 @dataclass(frozen=True, slots=True)

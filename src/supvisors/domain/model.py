@@ -12,11 +12,11 @@ from enum import IntEnum, StrEnum
 from typing import Final
 
 from supvisors.domain.immutable import immutable
+from supvisors.domain.runs import BY_NOTHING, ProcessCause, ProgramKind
 
 # The plugin needs these types and cannot import this module. Clients import all states from here.
 from supvisors.domain.runs import CauseCode as CauseCode
 from supvisors.domain.runs import HealthState as HealthState
-from supvisors.domain.runs import ProgramKind
 
 
 class SupvisorsState(IntEnum):
@@ -154,6 +154,9 @@ class ExitFacts:
     spawn_error: str = ""
 
 
+_NO_EXIT: Final = ExitFacts()
+
+
 @dataclass(frozen=True, slots=True)
 class ProcessFacts:
     """The process details that dialect 2 sends in addition to the body (wire/README.md, "Meta").
@@ -176,24 +179,25 @@ class ProcessFacts:
     previous_address: str = ""
 
     @classmethod
-    def of(cls, last_exit: ExitFacts | None, restarts: int, reason: str) -> ProcessFacts:
+    def of(cls, last_exit: ExitFacts | None, restarts: int, cause: ProcessCause) -> ProcessFacts:
         """Build the facts of a process. `last_exit` is None if the process has never exited."""
-        if last_exit is None:
-            return cls(restarts=restarts, reason=reason)
+        ended = last_exit or _NO_EXIT
         return cls(
-            last_exit.code,
-            last_exit.signal,
-            last_exit.run_time_ms,
-            last_exit.spawn_error,
+            ended.code,
+            ended.signal,
+            ended.run_time_ms,
+            ended.spawn_error,
             restarts,
-            reason,
+            cause.text,
+            str(cause.code),
+            cause.previous_address,
         )
 
     @property
     def exit(self) -> ExitFacts | None:
         """How the last run ended, or None if the process has never exited."""
         last_exit = ExitFacts(self.exit_code, self.signal, self.run_time_ms, self.spawn_error)
-        return last_exit if last_exit != ExitFacts() else None
+        return last_exit if last_exit != _NO_EXIT else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,26 +217,8 @@ class Timing:
     priority: int = 999
 
 
-#: Separates the sentence of a `ProcessInfo.cause` from its technical names, which end with "]".
-DETAILS: Final = " [details: "
-
-#: Values of `ProcessInfo.cause` for Supervisor's automatic actions and for its own commands.
-BY_AUTOSTART: Final = "Supervisor started it automatically"
-BY_AUTORESTART: Final = "Supervisor restarted it after it exited"
-BY_SHUTDOWN: Final = "Supervisor was shut down"
-BY_RELOAD: Final = "Supervisor was reloaded"
-BY_SURVIVAL: Final = "supervisord: it outlived the supervisord that started it"
-BY_SELF_FENCE: Final = "its host lost contact with the master [details: self_fence]"
-BY_COMMAND: Final = "an operator sent a command to Supervisor"
-BY_LOCAL_COMMAND: Final = "an operator sent a command to Supervisor, for this host only"
-
 DEFAULT_TIMING: Final = Timing()
-
-
-def without_details(cause: str) -> str:
-    """Return the sentence of a cause, without the request and the strategy that follow it."""
-    sentence, _, rest = cause.partition(DETAILS)
-    return sentence + rest.partition("]")[2]
+_ENDED_STATES: Final = frozenset({ProcessState.EXITED, ProcessState.BACKOFF, ProcessState.FATAL})
 
 
 @immutable
@@ -246,8 +232,7 @@ class ProcessInfo:
         pid: the process ID, or 0 if there is none.
         event_ns: the POSIX time of its last event, or 0 if there has been none.
         exit: how its last run ended; None if it has not exited since supervisord started.
-        cause: why it was last started or stopped: a `BY_…` constant or the cause in the agent's
-            command; '' if it has never been started or stopped.
+        last_cause: why it was last started or stopped. An exit does not change it.
         restarts: the number of automatic restarts since it was last started in another way.
         again: it is EXITED, and Supervisor is about to restart it automatically.
         timing: its configured timing options.
@@ -263,7 +248,7 @@ class ProcessInfo:
     pid: int = 0
     event_ns: int = 0
     exit: ExitFacts | None = None
-    cause: str = ""
+    last_cause: ProcessCause = BY_NOTHING
     restarts: int = 0
     again: bool = False
     timing: Timing = DEFAULT_TIMING
@@ -276,17 +261,22 @@ class ProcessInfo:
     def namespec(self) -> str:
         return namespec(self.group, self.name)
 
-    @property
-    def reason(self) -> str:
-        """A sentence for operators: why its start failed, or else why it was started or stopped."""
-        ended = self.exit
-        if ended is None or self.state not in (ProcessState.BACKOFF, ProcessState.FATAL):
-            return without_details(self.cause)
+    def cause(self, rule: ProcessRule) -> ProcessCause:
+        """Return the cause of its state: its own exit, or else its last start or stop."""
+        if self.state not in _ENDED_STATES:
+            return self.last_cause
+        is_start = self.state is not ProcessState.EXITED
+        ended = self.exit or _NO_EXIT
         if ended.signal is not None:
-            return f"failed to start: it was killed by signal {ended.signal}"
-        if ended.code is not None:
-            return f"failed to start: it exited too quickly, with exit code {ended.code}"
-        return f"failed to start: {ended.spawn_error or 'it was not spawned'}"
+            text = f"it was killed by signal {ended.signal}"
+        elif ended.code is not None:
+            text = f"it exited {'too quickly, ' if is_start else ''}with exit code {ended.code}"
+        else:
+            text = ended.spawn_error or ("it was not spawned" if is_start else "it exited")
+        if is_start:
+            return ProcessCause(CauseCode.CRASH, f"failed to start: {text}")
+        has_completed = self.expected and (not rule.keeps_running or rule.is_one_shot(self.kind))
+        return ProcessCause(CauseCode.COMPLETED if has_completed else CauseCode.CRASH, text)
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,7 +286,7 @@ class Transition:
     Attributes:
         at_ns: the POSIX time of the change, on that host's clock.
         before: the previous state, or None if it is unknown.
-        why: a human-readable cause.
+        why, details: a human-readable cause, and `ProcessCause.details`.
     """
 
     at_ns: int
@@ -304,6 +294,7 @@ class Transition:
     before: ProcessState | None
     after: ProcessState
     why: str
+    details: str = ""
 
 
 # --- Rules ---------------------------------------------------------------------------------

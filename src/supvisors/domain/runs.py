@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from enum import IntEnum, StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from supvisors.domain.immutable import immutable
 
@@ -111,6 +111,34 @@ class CauseCode(StrEnum):
     SELF_FENCE = "self_fence"
     #: The program ran on more than one host.
     CONFLICT = "conflict"
+
+
+class ProcessCause(NamedTuple):
+    """Why a process was started or stopped, or has exited. It is encoded as a JSON array.
+
+    Attributes:
+        text: a sentence for operators. No decision may depend on it.
+        details: the request ID and the strategy, for operators who ask for them.
+        previous_address: for a start in place of a copy on another host, that host.
+    """
+
+    code: CauseCode = CauseCode.NONE
+    text: str = ""
+    details: str = ""
+    previous_address: str = ""
+
+
+BY_NOTHING: Final = ProcessCause()
+BY_AUTOSTART: Final = ProcessCause(CauseCode.AUTOMATIC, "Supervisor started it automatically")
+BY_AUTORESTART: Final = ProcessCause(CauseCode.RECOVERY, "Supervisor restarted it after it exited")
+BY_SHUTDOWN: Final = ProcessCause(CauseCode.SHUTDOWN, "Supervisor was shut down")
+BY_RELOAD: Final = ProcessCause(CauseCode.UPDATE, "Supervisor was reloaded")
+BY_UPDATE: Final = ProcessCause(CauseCode.UPDATE, "a configuration update replaced or removed it")
+BY_SELF_FENCE: Final = ProcessCause(
+    CauseCode.SELF_FENCE, "its host lost contact with the master", "self_fence"
+)
+BY_COMMAND: Final = ProcessCause(CauseCode.OPERATOR, "an operator sent a command to Supervisor")
+BY_LOCAL_COMMAND: Final = BY_COMMAND._replace(text=f"{BY_COMMAND.text}, for this host only")
 
 
 class HealthState(IntEnum):

@@ -18,11 +18,12 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple, TypeVar
 
 from supvisors.journal.records import (
     AVAILABILITY_WINDOW_MS,
+    CRASH_KIND,
     FORMAT,
     HISTORY_ENTRIES_MAX,
     NAME,
@@ -40,6 +41,7 @@ CHUNK_ROWS: Final = 512
 #: Fraction of the rows that is deleted when the database exceeds its size limit.
 TRIM_FRACTION: Final = 0.1
 
+_CRASH_ROW: Final = attrgetter("t_ms", "who", "why", "address", "crashes", "first_ms")
 _SETTINGS: Final = (
     "PRAGMA auto_vacuum = INCREMENTAL",
     "PRAGMA journal_mode = WAL",
@@ -65,6 +67,9 @@ _SCHEMA: Final = (
     "WITHOUT ROWID",
     "CREATE TABLE IF NOT EXISTS happening (t INTEGER NOT NULL, kind TEXT NOT NULL, "
     "who TEXT NOT NULL, what TEXT NOT NULL, why TEXT NOT NULL)",
+    "CREATE TABLE IF NOT EXISTS crash (t INTEGER NOT NULL, who TEXT NOT NULL, why TEXT NOT NULL, "
+    "address TEXT NOT NULL, count INTEGER NOT NULL, first INTEGER NOT NULL, "
+    "UNIQUE (who, address, first))",
     "CREATE TABLE IF NOT EXISTS availability (start INTEGER PRIMARY KEY, data BLOB NOT NULL)",
 )
 
@@ -173,7 +178,18 @@ class Database(JournalReader):
 
     def add_history(self, history: Sequence[HistoryEntry]) -> None:
         """Append history entries, and delete the oldest beyond `HISTORY_ENTRIES_MAX`."""
+        crashes = [entry for entry in history if entry.kind == CRASH_KIND]
+        history = [entry for entry in history if entry.kind != CRASH_KIND]
         with as_corruption(), self._transaction():
+            for chunk in _chunks(crashes):
+                values = ",".join(["(?,?,?,?,?,?)"] * len(chunk))
+                parameters = list(chain.from_iterable(map(_CRASH_ROW, chunk)))
+                self._db.execute(f"REPLACE INTO crash VALUES {values}", parameters)
+                self._db.execute(
+                    "DELETE FROM crash WHERE rowid <= "
+                    "(SELECT rowid FROM crash ORDER BY rowid DESC LIMIT ?, 1)",
+                    (HISTORY_ENTRIES_MAX,),
+                )
             for chunk in _chunks(history):
                 values = ",".join(["(?,?,?,?,?)"] * len(chunk))
                 parameters = list(chain.from_iterable(map(HistoryEntry.row, chunk)))
@@ -210,6 +226,7 @@ class Database(JournalReader):
             if self._used_bytes() > bytes_max:
                 bound = max(bound, first + int((last - first + 1) * TRIM_FRACTION) + 1)
             self._db.execute("DELETE FROM happening WHERE t < ?", (oldest_ms,))
+            self._db.execute("DELETE FROM crash WHERE t < ?", (oldest_ms,))
             # Keep the last row, because it records the highest sequence number.
             bound = min(bound, last)
             if bound <= first:

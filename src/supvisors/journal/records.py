@@ -30,6 +30,8 @@ INCARNATIONS_MAX: Final = 100
 #: size, so that the processes of many lost hosts cannot evict the entries about the cause.
 HISTORY_ENTRIES_MAX: Final = 5000
 PROCESS_KIND: Final = "process"
+#: These entries have their own limit too, and their own table, in which they are updated.
+CRASH_KIND: Final = "crash"
 #: How long the availability of applications is kept.
 AVAILABILITY_WINDOW_MS: Final = 86_400_000
 #: Size limit for one read of an incarnation's events, because their causes can be long texts.
@@ -48,12 +50,15 @@ class HistoryEntry(NamedTuple):
 
     Attributes:
         t_ms: the POSIX time in ms.
-        kind: `address`, `loss`, `process`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
+        kind: `address`, `loss`, `process`, `master`, `supvisors`, `plan`, `conflict`, `operator`
+            or `crash`.
         who: the subject, such as a host or a process; '' for the whole cluster.
         what, why: a description and its cause. The cause may be empty. For the kind `process`,
             `what` is the name of the state that is assumed for the process.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
         code: what happened, such as `host_lost`; '' for an entry that version 1.0 wrote.
+        address, crashes, first_ms: for the kind `crash`, the host, the number of crashes and the
+            time of the first one. The other fields describe the latest one.
     """
 
     t_ms: int
@@ -63,6 +68,19 @@ class HistoryEntry(NamedTuple):
     why: str
     is_failure: bool = False
     code: str = ""
+    address: str = ""
+    crashes: int = 0
+    first_ms: int = 0
+
+    @staticmethod
+    def of_crashes(
+        t_ms: int, who: str, why: str, address: str, count: int, first_ms: int
+    ) -> HistoryEntry:
+        """Return the entry for one crash or a crash loop, as stored in the table of crashes."""
+        what = f"crashed on {address}" if count == 1 else f"crashed {count} times on {address}"
+        return HistoryEntry(
+            t_ms, CRASH_KIND, who, what, why, True, "process_crashed", address, count, first_ms
+        )
 
     @staticmethod
     def from_row(t_ms: int, stored_kind: str, who: str, what: str, why: str) -> HistoryEntry:
@@ -82,16 +100,31 @@ class BoundedHistory:
     def __init__(self, entries: Iterable[HistoryEntry] = ()) -> None:
         self._processes = deque[HistoryEntry](maxlen=HISTORY_ENTRIES_MAX)
         self._others = deque[HistoryEntry](maxlen=HISTORY_ENTRIES_MAX)
+        #: By process, host and the time of the first crash; the least recently updated first.
+        self._crashes: dict[tuple[str, str, int], HistoryEntry] = {}
+        #: By process and host, the latest of those entries.
+        self.last_crashes: dict[tuple[str, str], HistoryEntry] = {}
         for entry in entries:
             self.append(entry)
 
     def append(self, entry: HistoryEntry) -> None:
-        """Add an entry, dropping the oldest if there are too many."""
-        (self._processes if entry.kind == PROCESS_KIND else self._others).append(entry)
+        """Add an entry or update that of a crash loop. Drop the oldest if there are too many."""
+        if entry.kind != CRASH_KIND:
+            (self._processes if entry.kind == PROCESS_KIND else self._others).append(entry)
+            return
+        key = entry.who, entry.address, entry.first_ms
+        self._crashes.pop(key, None)
+        self._crashes[key] = entry
+        self.last_crashes[entry.who, entry.address] = entry
+        if len(self._crashes) > HISTORY_ENTRIES_MAX:
+            oldest = self._crashes.pop(next(iter(self._crashes)))
+            if self.last_crashes.get((oldest.who, oldest.address)) is oldest:
+                del self.last_crashes[oldest.who, oldest.address]
 
     def __iter__(self) -> Iterator[HistoryEntry]:
         """Yield the entries ordered by time, even if the clock was set back."""
-        return iter(sorted((*self._others, *self._processes), key=attrgetter("t_ms")))
+        entries = (*self._crashes.values(), *self._others, *self._processes)
+        return iter(sorted(entries, key=attrgetter("t_ms")))
 
 
 class CorruptJournalError(Exception):
@@ -243,14 +276,17 @@ class JournalReader:
             return convert(rows.fetchall(), list[tuple[str, int]])
 
     def history(self) -> list[HistoryEntry]:
-        """Return the latest entries of the history, the oldest first."""
+        """Return the latest entries of the history and then the crashes, each the oldest first."""
         with as_corruption():
             rows = self._db.execute(
                 "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
                 (2 * HISTORY_ENTRIES_MAX,),
             ).fetchall()
             checked = convert(rows[::-1], list[tuple[int, str, str, str, str]])
-            return [HistoryEntry.from_row(*row) for row in checked]
+            entries = [HistoryEntry.from_row(*row) for row in checked]
+            rows = self._db.execute("SELECT * FROM crash ORDER BY rowid").fetchall()
+            crashes = convert(rows, list[tuple[int, str, str, str, int, int]])
+            return entries + [HistoryEntry.of_crashes(*row) for row in crashes]
 
     def availability(self) -> dict[int, bytes]:
         """Return the encoded availability of all applications, by the start of its period."""

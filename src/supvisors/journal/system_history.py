@@ -1,4 +1,4 @@
-"""The human-readable cluster history: hosts, masters, plans, conflicts and operator commands.
+"""The human-readable cluster history: hosts, masters, plans, conflicts, commands and crashes.
 
 The core logs the reasons for its decisions on every host. This module selects the log entries that
 an operator needs in order to reconstruct what happened, and turns them into history entries. A
@@ -12,8 +12,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.core.protocol.outputs import LogEntry, LogValue
-from supvisors.domain.model import AddressState, ProcessState
+from supvisors.core.protocol.outputs import EventOutput, LogEntry, LogValue, Publish
+from supvisors.domain.model import AddressState, CauseCode, ProcessEvent, ProcessState, namespec
+from supvisors.domain.runs import STABLE_S
 from supvisors.journal import HistoryEntry, Journal
 from supvisors.journal.records import PROCESS_KIND, BoundedHistory
 
@@ -24,6 +25,9 @@ LENGTH_MAX: Final = 2_000
 #: does when a program that keeps failing restarts its application.
 REPEATS_MAX: Final = 5
 REPEAT_GAP_MS: Final = 15 * 60_000
+#: A crash belongs to the same loop as the previous one if it follows within this time. So does one
+#: after a run of less than `STABLE_S`, however long the master has paused before that run.
+LOOP_GAP_MS: Final = 3_600_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +68,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
         "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
     ),
     "rules_applied": _Template("operator", "", "new rules applied", "{digest}"),
-    "command_received": _Template(
-        "operator", "{by}", "requested {command}", "[details: request #{request}]"
-    ),
+    "command_received": _Template("operator", "{by}", "requested {command}", "request #{request}"),
     "host_added": _Template(
         "operator", "{address}", "was added to the cluster", "requested on {by}"
     ),
@@ -158,6 +160,27 @@ class SystemHistory:
             return
         if count == REPEATS_MAX:
             entry = entry._replace(what=f"{entry.what} again; further repeats are not listed")
+        self._append(entry)
+
+    def add_crash(self, output: EventOutput) -> None:
+        """Add a published event to the history if it reports a crash, or count it in its loop."""
+        if not isinstance(output, Publish) or not isinstance(event := output.body, ProcessEvent):
+            return
+        facts = output.facts
+        # FATAL follows the BACKOFF of the same crash.
+        if facts is None or facts.cause != CauseCode.CRASH or event.state is ProcessState.FATAL:
+            return
+        now_ms = time.time_ns() // NS_PER_MS
+        name = namespec(event.group, event.name)
+        last = self._entries.last_crashes.get((name, event.address))
+        was_brief = (facts.run_time_ms or 0) < STABLE_S * 1000
+        loop = 1, now_ms
+        if last is not None and (was_brief or now_ms < last.t_ms + LOOP_GAP_MS):
+            loop = last.crashes + 1, last.first_ms
+        why = facts.reason[:LENGTH_MAX]
+        self._append(HistoryEntry.of_crashes(now_ms, name, why, event.address, *loop))
+
+    def _append(self, entry: HistoryEntry) -> None:
         self._entries.append(entry)
         if self._journal is not None:
             self._journal.add_history(entry)

@@ -5,6 +5,7 @@ No action blocks. Every request gets exactly one result: success, or one of Supe
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 from collections.abc import Callable
@@ -27,7 +28,7 @@ from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.notify_socket import VARIABLES
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runtime.run_json import command_from_json, execution_from_json
+from supvisors.runtime.run_json import cause_from_json, command_from_json, execution_from_json
 
 #: The maximum number of bytes that one request reads from a log.
 TAIL_BYTES_MAX = 64 * 1024
@@ -112,8 +113,9 @@ class SupervisorActions:
         self._soon()
         return done if result is None else {**done, "result": result}
 
-    def _start(self, namespec: str, extra_args: str = "", cause: str = "", run: Any = None) -> None:
+    def _start(self, namespec: str, extra_args: str = "", cause: Any = "", run: Any = None) -> None:
         command = None if run is None else command_from_json(run)
+        cause = cause_from_json(cause)
         hooks = self._target(namespec, command)
         if command is not None and self._tracker.is_last_run(hooks.namespec, command):
             return  # the master repeats a command until it receives the report
@@ -126,8 +128,9 @@ class SupervisorActions:
             error.text = without_command_line(error.text, hooks.process.config.command)
             raise
 
-    def _stop(self, namespec: str, cause: str = "", run: Any = None) -> None:
+    def _stop(self, namespec: str, cause: Any = "", run: Any = None) -> None:
         command = None if run is None else command_from_json(run)
+        cause = cause_from_json(cause)
         hooks = self._target(namespec, command)
         was_active = self._tracker.stop_by_command(hooks.namespec, command)
         with hooks.causes.attributed_to(cause):
@@ -194,7 +197,11 @@ class SupervisorActions:
                 return json.dumps(log.read(count, offset, file_id), ensure_ascii=False)
             return log.read(count, -count, 0).text
         except OSError as error:
-            raise RPCError(Faults.NO_FILE, f"{log.path}: {error.strerror}") from error
+            text = f"{log.path}: {error.strerror}"
+            if error.errno == errno.EINVAL:
+                fix = f"set {channel}_logfile to a regular file, and run 'supervisorctl update'"
+                text += f". Hint: {fix}"
+            raise RPCError(Faults.NO_FILE, text) from error
 
     def _describe_execution(self, namespec: str, execution: Any, commands: list[str]) -> str:
         """Return the facts that the agent needs to check a process, as JSON.

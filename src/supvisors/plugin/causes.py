@@ -1,7 +1,4 @@
-"""Tracks why each process was last started or stopped.
-
-An exit keeps the cause of the stop that led to it, or else the cause of the start.
-"""
+"""Tracks why each process was last started or stopped. The agent derives the cause of an exit."""
 
 from __future__ import annotations
 
@@ -10,15 +7,16 @@ from contextlib import contextmanager
 
 from supervisor.states import ProcessStates, SupervisorStates
 
-# `supvisors.domain.model` defines the same constants, and a test compares them.
-BY_AUTOSTART = "Supervisor started it automatically"
-BY_AUTORESTART = "Supervisor restarted it after it exited"
-BY_SHUTDOWN = "Supervisor was shut down"
-BY_RELOAD = "Supervisor was reloaded"
-BY_SURVIVAL = "supervisord: it outlived the supervisord that started it"
-BY_SELF_FENCE = "its host lost contact with the master [details: self_fence]"
-BY_COMMAND = "an operator sent a command to Supervisor"
-BY_LOCAL_COMMAND = "an operator sent a command to Supervisor, for this host only"
+from supvisors.domain.runs import (
+    BY_AUTORESTART,
+    BY_AUTOSTART,
+    BY_COMMAND,
+    BY_LOCAL_COMMAND,
+    BY_NOTHING,
+    BY_RELOAD,
+    BY_SHUTDOWN,
+    ProcessCause,
+)
 
 
 class Causes:
@@ -28,7 +26,7 @@ class Causes:
         is_local: returns whether the current request to Supervisor may affect only this host.
 
     Attributes:
-        cause: a message, or '' before the first start or stop.
+        cause: `BY_NOTHING` before the first start or stop.
         restarts: the number of automatic restarts since the last start of any other kind.
         is_counted_restart: the next start counts as an automatic restart, because it follows a
             failed health check or is an `autorestart` that was left to the master.
@@ -37,21 +35,21 @@ class Causes:
     """
 
     def __init__(self, is_local: Callable[[], bool] = lambda: False) -> None:
-        self.cause = ""
+        self.cause = BY_NOTHING
         self.restarts = 0
         self.is_counted_restart = False
         self.is_automatic = False
-        self._requested_cause = ""
+        self._requested_cause: ProcessCause | None = None
         self._is_local = is_local
 
     @contextmanager
-    def attributed_to(self, cause: str) -> Iterator[None]:
-        """Record the message `cause` as the reason for the starts and stops within the block."""
-        self._requested_cause = cause
+    def attributed_to(self, cause: ProcessCause) -> Iterator[None]:
+        """Record `cause` as the reason for the starts and stops within the block."""
+        self._requested_cause = cause if cause.text else None
         try:
             yield
         finally:
-            self._requested_cause = ""
+            self._requested_cause = None
 
     def run_automatically(self, transition: Callable[[], object]) -> object:
         """Call Supervisor's `transition`, and treat any start during the call as automatic."""
@@ -78,16 +76,16 @@ class Causes:
         """Record why the process is stopping. `mood` is supervisord's `SupervisorStates` value."""
         self.cause = shutdown_cause(mood) or self._requested_cause or self._command_cause()
 
-    def set_cause(self, cause: str) -> None:
+    def set_cause(self, cause: ProcessCause) -> None:
         """Record the reason for a state change that does not go through `spawn` or `stop`."""
         self.cause = cause
 
-    def _command_cause(self) -> str:
+    def _command_cause(self) -> ProcessCause:
         return BY_LOCAL_COMMAND if self._is_local() else BY_COMMAND
 
 
-def shutdown_cause(mood: int) -> str:
-    """Return the reason to report for stops while supervisord shuts down or reloads, else ''."""
+def shutdown_cause(mood: int) -> ProcessCause | None:
+    """Return the reason to report for stops while supervisord shuts down or reloads, if it does."""
     if mood == SupervisorStates.RESTARTING:
         return BY_RELOAD
-    return BY_SHUTDOWN if mood < SupervisorStates.RESTARTING else ""
+    return BY_SHUTDOWN if mood < SupervisorStates.RESTARTING else None

@@ -7,6 +7,7 @@ so the stops are not recorded as an operator's intent.
 
 from __future__ import annotations
 
+import contextlib
 import hmac
 import itertools
 import secrets
@@ -22,7 +23,7 @@ from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.base.expansion import strict_expansion, without_environment
-from supvisors.domain.runs import HealthState, Phase
+from supvisors.domain.runs import BY_UPDATE, HealthState, Phase
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
@@ -249,9 +250,7 @@ class GroupUpdate:
             run.deadline_s = time.monotonic() + wait_s + KILL_TIMEOUT_S
         with own_caller(run.caller):
             for process in sorted(group.processes.values()):
-                if (hooks := hooks_of(process)) is not None:
-                    self._runs.cancel_restart(hooks)
-                if process.state in RUNNING_STATES and (problem := process.stop()):
+                if problem := self._stop(process):
                     run.problem = f"cannot remove the group {name}: {problem[:PROBLEM_LENGTH_MAX]}"
                     return False
             if self._supervisord.remove_process_group(name):
@@ -262,6 +261,14 @@ class GroupUpdate:
                 "status' on that host"
             )
         return False
+
+    def _stop(self, process: Any) -> str | None:
+        """Stop a process or cancel its restart. Return Supervisor's error message, if any."""
+        hooks = hooks_of(process)
+        with hooks.causes.attributed_to(BY_UPDATE) if hooks else contextlib.nullcontext():
+            if hooks is not None:
+                self._runs.cancel_restart(hooks)
+            return process.stop() if process.state in RUNNING_STATES else None
 
     def _add(self, step: _Step) -> None:
         run = self._run

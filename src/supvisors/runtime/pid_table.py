@@ -19,8 +19,8 @@ from dataclasses import asdict, dataclass
 from typing import Any, Final
 
 from supvisors.base.files import read_whole
-from supvisors.domain.runs import HealthState, Run
-from supvisors.runtime.run_json import run_from_json
+from supvisors.domain.runs import BY_NOTHING, HealthState, ProcessCause, Run
+from supvisors.runtime.run_json import cause_from_json, run_from_json
 
 VERSION: Final = 1
 #: A larger file must be corrupt, because the table is compacted long before this size.
@@ -43,10 +43,11 @@ class PidEntry:
         stopsignal, stopwaitsecs, stopasgroup, killasgroup: the options of its program.
         is_tied: it cannot work without the supervisord that started it. This applies to the agent,
             the HTTP server and event listeners.
-        stopping: the cause of the stop in progress, or ''.
+        stopping: a stop is in progress.
         run: the run that it belongs to, or None for the agent.
         descendants: during a health restart, the PID and start time of each descendant. They count
             as part of the process, even after it has exited.
+        cause: that of its stop if it is `stopping`, otherwise that of its start.
     """
 
     group: str
@@ -58,9 +59,10 @@ class PidEntry:
     stopasgroup: bool = False
     killasgroup: bool = False
     is_tied: bool = False
-    stopping: str = ""
+    stopping: bool = False
     run: Run | None = None
     descendants: tuple[tuple[int, int], ...] = ()
+    cause: ProcessCause = BY_NOTHING
 
     @property
     def namespec(self) -> str:
@@ -70,7 +72,7 @@ class PidEntry:
     def is_stopping_unhealthy(self) -> bool:
         """Whether it is being stopped for a restart after a failed liveness check."""
         is_unhealthy = self.run is not None and self.run.health is HealthState.UNHEALTHY
-        return is_unhealthy and bool(self.stopping)
+        return is_unhealthy and self.stopping
 
     def is_running(self) -> bool:
         """Return whether this process is still running, and its PID has not been reused."""
@@ -245,6 +247,9 @@ def _parse_survivors(data: bytes, dead_pid: int | None) -> tuple[PidEntry, ...]:
         else:
             run = change.pop("run", None)
             change["descendants"] = tuple(map(tuple, change.get("descendants", ())))
+            # Version 2.0 wrote only the cause of a stop, as the value of `stopping`.
+            change["cause"] = cause_from_json(change.get("cause") or change.get("stopping") or "")
+            change["stopping"] = bool(change.get("stopping"))
             running[change["pid"]] = PidEntry(**change, run=run and run_from_json(run))
     # The agent is checked first. If it has exited, it cannot have reported the end of a survivor.
     entries = sorted(running.values(), key=lambda entry: not entry.is_tied)

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 from supvisors.domain.patterns import compile_pattern
 from supvisors.domain.runs import (
     CONCLUDED_PHASES,
+    CauseCode,
     ExecutionId,
     GroupRule,
     HealthState,
@@ -15,6 +16,7 @@ from supvisors.domain.runs import (
     Instructions,
     Origin,
     Phase,
+    ProcessCause,
     ProgramReport,
     Run,
     RunCommand,
@@ -51,6 +53,18 @@ def run_from_json(content: Any) -> Run:
         raise ValueError("a run has an invalid phase or no incarnation")
     health = HealthState(content.get("health", 0))
     return _build(Run, content, origin=origin, phase=phase, health=health)
+
+
+def cause_from_json(content: Any) -> ProcessCause:
+    """Parse the cause of a start or stop; raise ValueError if it is invalid.
+
+    A plugin of version 2.0 passes on the agent's causes unchanged, but its own are only a text.
+    """
+    if isinstance(content, str):
+        return ProcessCause(text=content)
+    if not isinstance(content, list | tuple) or [*map(type, content[1:])] != [str, str, str]:
+        raise ValueError("a cause must be an array of four strings")
+    return ProcessCause(CauseCode(content[0]), *content[1:])
 
 
 def command_from_json(content: Any) -> RunCommand:

@@ -10,13 +10,7 @@ import pytest
 from supvisors.agent.handlers import perform
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Intent
-from supvisors.domain.model import (
-    BY_SURVIVAL,
-    DEFAULT_TIMING,
-    PRESENT_STATES,
-    ProcessInfo,
-    ProcessState,
-)
+from supvisors.domain.model import DEFAULT_TIMING, PRESENT_STATES, ProcessInfo, ProcessState
 from supvisors.rules import parse_rules
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, context_for
 
@@ -45,14 +39,11 @@ def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> A
     return status["copies"]["web:db"]
 
 
-@pytest.mark.parametrize(("cause", "before_event_ms"), [("", 30_000), (BY_SURVIVAL, 0)])
-def test_start_time_of_a_copy_is_corrected_for_startsecs_and_clock_skew(
-    cause: str, before_event_ms: int
-) -> None:
+def test_start_time_of_a_copy_is_corrected_for_startsecs_and_clock_skew() -> None:
     ahead = replace(BETA, remote_time_ms=EVENT_MS + 600_000, local_time_ms=EVENT_MS)
-    info = replace(RUNNING, cause=cause, timing=replace(DEFAULT_TIMING, startsecs=30))
+    info = replace(RUNNING, timing=replace(DEFAULT_TIMING, startsecs=30))
     (copy,) = copies(None, {"beta": info}, addresses=(ALPHA, ahead))["hosts"]
-    assert copy["started_ms"] == EVENT_MS - 600_000 - before_event_ms
+    assert copy["started_ms"] == EVENT_MS - 600_000 - 30_000
 
 
 @pytest.mark.parametrize(

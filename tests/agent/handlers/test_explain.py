@@ -26,6 +26,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     Transition,
 )
+from supvisors.domain.runs import ProcessCause
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, WEB_1, context_for
@@ -154,7 +155,7 @@ INFOS = (
             expected=False,
             event_ns=1_769_860_800_123 * MS,
             exit=ExitFacts(code=3, run_time_ms=1200),
-            cause="rule: rank 2",
+            last_cause=ProcessCause(text="rule: rank 2"),
             restarts=4,
         ),
     ),

@@ -17,6 +17,7 @@ from supvisors.core.protocol.outputs import (
 from supvisors.core.state.process import LostHostState
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.model import ProcessStatus
+from supvisors.domain.runs import ProcessCause
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 from tests.core.taps import tap
 
@@ -206,7 +207,9 @@ def test_joining_host_learns_the_processes_of_a_host_whose_agent_is_down() -> No
 def test_history_and_status_name_the_lost_host_as_the_reason() -> None:
     """The reason appears in the history, the per-host state and the published status."""
     it = stage("beta", "gamma")
-    it.handle_input(changed(it.peers["gamma"], "web", S.RUNNING, wall_ns=5, cause="rank 1"))
+    it.handle_input(
+        changed(it.peers["gamma"], "web", S.RUNNING, wall_ns=5, cause=ProcessCause(text="rank 1"))
+    )
     it.peers["gamma"].heartbeats = False
     it.seconds(6)
     why = it.core.why("shop:web")

@@ -10,8 +10,9 @@ from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S,
 from supvisors.core.protocol.inputs import HistoryReceived, Started
 from supvisors.core.protocol.messages import EventHistory, PublishedEvent
 from supvisors.core.protocol.outputs import EventGap, EventsBegin, FetchHistory, Output, Publish
-from supvisors.domain.model import BY_AUTOSTART, AddressState, ProcessEvent, ProcessInfo
+from supvisors.domain.model import AddressState, ProcessEvent, ProcessInfo
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_AUTOSTART, ProcessCause
 from tests.core.stage import Stage, changed, of, stage
 
 
@@ -233,10 +234,14 @@ def test_restarted_agent_resumes_after_the_last_event_in_its_journal() -> None:
 
 @pytest.mark.parametrize(
     ("cause", "ago_s", "is_ours"),
-    [("automatic start of shop", 1, True), ("an operator", 60, False), (BY_AUTOSTART, 1, False)],
+    [
+        (ProcessCause(text="automatic start of shop"), 1, True),
+        (ProcessCause(text="an operator"), 60, False),
+        (BY_AUTOSTART, 1, False),
+    ],
 )
 def test_first_snapshot_fetches_past_events_only_for_starts_commanded_in_this_agent_run(
-    cause: str, ago_s: int, is_ours: bool
+    cause: ProcessCause, ago_s: int, is_ours: bool
 ) -> None:
     """The master may reach a host and start its programs before this agent reaches it."""
     it = stage("beta", met=False)

@@ -8,6 +8,7 @@ from supvisors.core.protocol.messages import ClusterStop, Vote
 from supvisors.core.protocol.records import Cause, CauseKind
 from supvisors.domain.model import ProcessRule, SupvisorsState
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 
@@ -221,8 +222,10 @@ def test_new_master_continues_a_shutdown_that_an_operator_requested() -> None:
     )
     done = it.run_for(6)
     assert done == ["stop shop:db at alpha", "shutdown  at gamma", "shutdown  at alpha"]
-    assert it.done[-1].cause == (
-        "an operator requested a cluster shutdown [details: cluster_end request gamma#3]"
+    assert it.done[-1].cause == ProcessCause(
+        CauseCode.SHUTDOWN,
+        "an operator requested a cluster shutdown",
+        "cluster_end request gamma#3",
     )
 
 

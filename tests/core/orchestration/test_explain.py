@@ -20,7 +20,8 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.domain.model import ProcessRule, RunningFailureStrategy, without_details
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy
+from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.golden.steps import STEPS_MAX, step
 
 CASES = Path(__file__).parents[2] / "golden" / "cases"
@@ -61,12 +62,14 @@ def test_only_commands_are_attributed_to_an_operator(kind: CauseKind) -> None:
     is_command = list(CauseKind).index(kind) <= list(CauseKind).index(CauseKind.MANUAL_STOP)
     assert text
     assert text.startswith("an operator") == is_command
+    is_operator = explain.process_cause(Cause(5, kind)).code is CauseCode.OPERATOR
+    assert is_operator == (is_command and kind is not CauseKind.CLUSTER_END)
 
 
 def test_description_of_a_command_names_its_request_id_and_operator() -> None:
     cause = Cause(5, CauseKind.START_APPLICATION, "alpha#3", "ann", "shop")
-    assert explain.describe_in_detail(cause) == (
-        "an operator (ann) started shop [details: start_application request alpha#3]"
+    assert explain.process_cause(cause) == ProcessCause(
+        CauseCode.OPERATOR, "an operator (ann) started shop", "start_application request alpha#3"
     )
 
 
@@ -76,10 +79,10 @@ def test_only_the_details_name_a_strategy_or_a_request(kind: CauseKind, request_
     cause = Cause(5, kind, request_id, subject="shop:web", address="beta", strategy="INFANTICIDE")
     sentence = explain.describe(cause, "shop:web", "gamma")
     assert not re.search("[A-Z]{2}|[#_]", sentence)
-    detailed = explain.describe_in_detail(cause, "shop:web", "gamma")
-    assert without_details(detailed) == sentence
-    assert request_id in detailed
-    assert re.search("details: .*(INFANTICIDE|RESTART_|STOP|autorestart|self_fence)", detailed)
+    found = explain.process_cause(cause, "shop:web", "gamma")
+    assert found.text == sentence
+    assert request_id in found.details
+    assert re.search("INFANTICIDE|RESTART_|STOP|autorestart|self_fence", found.details)
 
 
 @pytest.mark.parametrize(
@@ -112,14 +115,9 @@ def test_explanation_of_a_lost_program_names_its_failure_strategy(
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
     outcome = Outcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
     assert explain.explain(Cluster({}), outcome) == (
-        f"its host beta was lost. Not moved because {because} "
-        f"[details: running_failure_strategy is {words}]"
+        f"its host beta was lost. Not moved because {because}"
     )
-
-
-def test_removing_the_details_keeps_the_sentences_after_them() -> None:
-    text = "Not moved [details: STOP]. Note that the link is broken"
-    assert without_details(text) == "Not moved. Note that the link is broken"
+    assert explain.status_details(outcome, None) == f"running_failure_strategy is {words}"
 
 
 @pytest.mark.parametrize(("hosts", "can_move"), [(("beta",), False), (("beta", "gamma"), True)])

@@ -6,13 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.domain.model import (
-    BY_COMMAND,
-    BY_SHUTDOWN,
-    ProcessRule,
-    RunningFailureStrategy,
-)
+from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND, BY_SHUTDOWN
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 

@@ -10,7 +10,6 @@ from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Assignment, DesiredState, slot_key
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     ConciliationStrategy,
     ProcessInfo,
@@ -20,7 +19,15 @@ from supvisors.domain.model import (
     Timing,
 )
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import ACTIVE_PHASES, CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run
+from supvisors.domain.runs import (
+    ACTIVE_PHASES,
+    BY_COMMAND,
+    CONCLUDED_PHASES,
+    Origin,
+    Phase,
+    ProgramReport,
+    Run,
+)
 from tests.core.executing import ExecutingCluster
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster

@@ -6,8 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.domain.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, ProcessRule
+from supvisors.domain.model import ProcessRule
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import (
+    BY_AUTORESTART,
+    BY_AUTOSTART,
+    BY_COMMAND,
+    ProcessCause,
+)
 from tests.core.managed import ManagedCluster
 from tests.core.stage import LOCAL
 
@@ -27,12 +33,12 @@ def test_missed_stop_is_applied_when_the_host_reconnects(action: str) -> None:
     assert it.execute_all() == []
     it.reconnect("beta")
     assert it.run_for(2) == ["stop shop:web at beta"]
-    assert it.done[-1].cause.startswith("an operator stopped shop")
-    assert it.done[-1].cause.endswith(" request alpha#1]")
+    assert it.done[-1].cause.text.startswith("an operator stopped shop")
+    assert it.done[-1].cause.details.endswith(" request alpha#1")
     assert it.run_for(20) == []
 
 
-def started_after_the_stop(cause: str) -> ManagedCluster:
+def started_after_the_stop(cause: ProcessCause) -> ManagedCluster:
     """Return a cluster where beta has reconnected, with a run that began after a missed stop."""
     it = ManagedCluster({"shop:web": ON_BETA})
     it.execute_all()
@@ -51,7 +57,7 @@ def test_manual_start_after_a_missed_stop_keeps_running() -> None:
 
 
 @pytest.mark.parametrize("cause", [BY_AUTOSTART, BY_AUTORESTART])
-def test_automatic_start_after_a_missed_stop_is_stopped(cause: str) -> None:
+def test_automatic_start_after_a_missed_stop_is_stopped(cause: ProcessCause) -> None:
     assert started_after_the_stop(cause).run_for(20) == ["stop shop:web at beta"]
 
 

@@ -10,9 +10,9 @@ import pytest
 from supvisors.core.explain.dry_run import try_loss
 from supvisors.core.explain.health import assess_health
 from supvisors.core.protocol.messages import RequestAction
-from supvisors.domain.model import BY_COMMAND, HealthLevel, ProcessInfo, Timing
+from supvisors.domain.model import HealthLevel, ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import HealthState, ProgramKind
+from supvisors.domain.runs import BY_COMMAND, HealthState, ProgramKind
 from tests.core.managed import ManagedCluster, SentCommand
 from tests.rules.harness import book
 

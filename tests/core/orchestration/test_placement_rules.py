@@ -12,7 +12,6 @@ from supvisors.core.protocol.inputs import MasterRequest, Started
 from supvisors.core.protocol.messages import Request, RosterEntry
 from supvisors.core.protocol.records import ClusterRecord
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     Distribution,
     ProcessRule,
@@ -20,6 +19,7 @@ from supvisors.domain.model import (
     StartingStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.core.managed import ManagedCluster
 
 DB = "shop:db"
@@ -198,9 +198,8 @@ def test_a_crash_ends_the_cluster_in_spite_of_autorestart(strategy: str, state: 
     done = cluster.run_for(5)
     assert done[0] == f"stop {WEB} at alpha"
     assert done[-1] == f"{strategy.lower()}  at alpha"
-    assert (
-        cluster.done[-1].cause
-        == f"the cluster stops because {DB} failed on alpha [details: {strategy}]"
+    assert cluster.done[-1].cause == ProcessCause(
+        CauseCode.SHUTDOWN, f"the cluster stops because {DB} failed on alpha", strategy
     )
 
 

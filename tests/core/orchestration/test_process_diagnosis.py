@@ -9,13 +9,13 @@ import pytest
 from supvisors.core import Policy
 from supvisors.core.explain.diagnosis import format_duration
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 
@@ -185,7 +185,7 @@ def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
     it.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     assert warnings(it) == [
         "shop:web is not running on beta, although its rule requires a copy there: it was stopped "
-        f"on beta ({BY_COMMAND}). Hint: to start it, run 'supvisors start shop:web --address beta'"
+        f"on beta ({BY_COMMAND.text}). Hint: to start it, run 'supvisors start shop:web --address beta'"
     ]
     it.set_intent("drained", "beta")
     assert warnings(it) == []

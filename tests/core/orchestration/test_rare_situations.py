@@ -19,7 +19,6 @@ from supvisors.core.protocol.outputs import (
 from supvisors.core.protocol.records import DesiredState
 from supvisors.core.reconciler.model import Reason
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     ApplicationState,
     ApplicationStatus,
@@ -29,6 +28,7 @@ from supvisors.domain.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
+from supvisors.domain.runs import BY_COMMAND
 from supvisors.runtime.run_tracker import Rejection
 from tests.core.executing import ExecutingCluster
 from tests.core.fixed_rules import FixedRules

@@ -11,7 +11,6 @@ from supvisors.core import Policy
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     Distribution,
     ProcessRule,
@@ -19,6 +18,7 @@ from supvisors.domain.model import (
     StartingStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import ManagedCluster
 from tests.core.orchestration.test_placement_rules import failure_of

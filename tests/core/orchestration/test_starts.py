@@ -9,8 +9,6 @@ import pytest
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.protocol.outputs import Publish, SendCall
 from supvisors.domain.model import (
-    BY_AUTORESTART,
-    BY_COMMAND,
     ApplicationRule,
     ApplicationState,
     ApplicationStatus,
@@ -19,6 +17,7 @@ from supvisors.domain.model import (
     StartingStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_AUTORESTART, BY_COMMAND
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 
@@ -201,8 +200,8 @@ def test_program_with_instances_each_starts_on_every_host_without_a_conflict() -
 def test_start_command_carries_its_cause() -> None:
     it = shop(db=1)
     it.execute_all()
-    assert it.done[0].cause == "started automatically with shop"
-    assert it.why("shop:db").transitions[-1].why == it.done[0].cause
+    assert it.done[0].cause.text == "started automatically with shop"
+    assert it.why("shop:db").transitions[-1].why == it.done[0].cause.text
 
 
 def test_process_stopped_while_it_is_starting_ends_up_stopped() -> None:

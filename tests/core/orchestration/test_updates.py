@@ -8,8 +8,6 @@ import pytest
 
 from supvisors.core.view import IntentState
 from supvisors.domain.model import (
-    BY_COMMAND,
-    BY_RELOAD,
     ApplicationRule,
     ApplicationStatus,
     ProcessInfo,
@@ -17,6 +15,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND, BY_RELOAD
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL
 from tests.core.taps import bodies

@@ -12,7 +12,6 @@ from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import State
 from supvisors.core.view import PlanStatus
 from supvisors.domain.model import (
-    BY_COMMAND,
     ApplicationRule,
     ApplicationStatus,
     ExitFacts,
@@ -22,6 +21,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND
 from tests.core.managed import ManagedCluster, ranks
 from tests.core.stage import LOCAL, of
 from tests.core.taps import Tap, bodies

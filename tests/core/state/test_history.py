@@ -7,14 +7,15 @@ import pytest
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import TRANSITIONS_MAX, remember, why
 from supvisors.core.state.process import Process
-from supvisors.domain.model import BY_COMMAND, ExitFacts, ProcessInfo
+from supvisors.domain.model import ExitFacts, ProcessInfo
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND, ProcessCause
 
 ALPHA = Address("alpha", 0)
 
 
 def info(state: S, *, cause: str = "plan", **fields: object) -> ProcessInfo:
-    return ProcessInfo("shop", "web", state, cause=cause, **fields)  # type: ignore[arg-type]
+    return ProcessInfo("shop", "web", state, last_cause=ProcessCause(text=cause), **fields)  # type: ignore[arg-type]
 
 
 def lived(*infos: ProcessInfo) -> Process:
@@ -41,7 +42,7 @@ def lived(*infos: ProcessInfo) -> Process:
         ),
         (info(S.FATAL, exit=ExitFacts(code=1)), "Supervisor gave up: exit code 1"),
         (info(S.FATAL), "Supervisor gave up: it ended"),
-        (info(S.STOPPED, cause=BY_COMMAND), BY_COMMAND),
+        (info(S.STOPPED, cause=BY_COMMAND.text), BY_COMMAND.text),
     ],
 )
 def test_transition_text_describes_the_cause_or_the_exit(told: ProcessInfo, words: str) -> None:

@@ -59,6 +59,7 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
                   : "",
                 Count: why.scale ? `${why.scale.count} of ${why.scale.numprocs}` : "",
                 "Last decision": why.decided || (why.slots.length === 1 ? why.slots[0]?.why : ""),
+                "Decided by": why.slots.length === 1 ? why.slots[0]?.details : "",
                 Arguments: why.arguments,
                 ...placesOf(why),
               }}
@@ -70,6 +71,7 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
                   <span>
                     <State name={change.to} /> on {change.address}
                     {change.why && `: ${change.why}`}
+                    {change.details && ` (${change.details})`}
                   </span>
                 </li>
               ))}

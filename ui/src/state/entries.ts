@@ -71,9 +71,11 @@ export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
   };
 }
 
-export function entryOfHistory({ date_ms, kind, who, what, why, failure }: HistoryEntry): Entry {
+export function entryOfHistory(entry: HistoryEntry): Entry {
+  const { date_ms, first_ms, address, kind, who, what, why, failure } = entry;
   return {
-    key: `${date_ms} ${who} ${what} ${why}`,
+    // A crash loop keeps its key while its count grows.
+    key: kind === "crash" ? `${first_ms} ${who} ${address}` : `${date_ms} ${who} ${what} ${why}`,
     dateMs: date_ms,
     kind,
     who: who || "Supvisors",

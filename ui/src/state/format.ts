@@ -14,9 +14,6 @@ export function printable(text: string): string {
   });
 }
 
-/** Removes the request and the strategy from a reason. Tooltips and the Why tab show them. */
-export const withoutDetails = (reason: string) => reason.replace(/ ?\[details: [^\]]*\]/g, "");
-
 /** Compares names in natural order: p9 before p10. */
 export const byName = new Intl.Collator("en", { numeric: true }).compare;
 

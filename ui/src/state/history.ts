@@ -59,18 +59,19 @@ export class History {
     return Math.max(this.sinceMs, this.completeMs < Infinity ? this.completeMs : 0);
   }
 
-  /** Adds entries, given oldest first. Duplicates are ignored. */
+  /** Adds entries, given oldest first. Duplicates are ignored, but a crash loop is updated. */
   add(entries: Entry[]): void {
     const { sinceMs, byKey } = this;
     const fresh = entries.filter(
       (each) =>
         each.dateMs <= (this.range.untilMs ?? Infinity) &&
-        !byKey.has(each.key) &&
+        (!byKey.has(each.key) || (each.kind === "crash" && byKey.get(each.key)?.what !== each.what)) &&
         byKey.set(each.key, each),
     );
     const all = fresh
       .reverse()
       .concat(this.entries)
+      .filter((each) => each.kind !== "crash" || byKey.get(each.key) === each)
       .sort((a, b) => b.dateMs - a.dateMs || (b.number ?? 0) - (a.number ?? 0));
     for (
       let last = all.at(-1);
@@ -148,10 +149,10 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
           );
           history.completeMs = Math.max(
             past.completeMs,
-            ...[true, false].map(
-              (isProcess) =>
+            ...["process", "crash", ""].map(
+              (limited) =>
                 historyEntries
-                  .filter(({ kind }) => (kind === "process") === isProcess)
+                  .filter(({ kind }) => (kind === "process" || kind === "crash" ? kind : "") === limited)
                   .at(-HISTORY_ENTRIES_MAX)?.dateMs ?? 0,
             ),
           );

@@ -9,7 +9,7 @@ import { Histogram } from "../components/plots";
 import { Choice, Clock, clockText, kindOf, Name, Sentence, State } from "../components/text";
 import { clockAheadMs, clusterSummary } from "../state/cluster";
 import { type Entry, entryTest, type Filter } from "../state/entries";
-import { dateText, formatDuration, withoutDetails } from "../state/format";
+import { dateText, formatDuration } from "../state/format";
 import { type History, useHistory } from "../state/history";
 import { go, linkTo, linkWith, query } from "../state/route";
 import { STATES } from "./Processes";
@@ -38,7 +38,7 @@ function EntryCells({ entry }: { entry: Entry }) {
         {tone ? <State name={what} tone={tone} /> : what}
         {host && ` on ${host}`}
       </Cell>
-      <Cell title={why}>{withoutDetails(why)}</Cell>
+      <Cell title={why}>{why}</Cell>
     </>
   );
 }

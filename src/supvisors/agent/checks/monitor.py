@@ -66,6 +66,10 @@ _SOCKET_LOST: Final = (
     "the notify socket of the process is lost or could not be created",
     "restart the process",
 )
+_NO_LOG: Final = (
+    "stdout cannot be read: no log file",
+    "set stdout_logfile to a regular file, and run 'supervisorctl update'",
+)
 _OUTPUT_LOST: Final = (
     "the output of the process was lost when its supervisord died",
     "restart the process",
@@ -150,7 +154,7 @@ class Monitor:
         self._is_triggered = asyncio.Event()
         self._is_late = False
         self._has_been_live = run.health is HealthState.UNHEALTHY
-        self._readiness_failure = "no attempt has finished yet"
+        self._readiness_failure = "no attempt has finished yet", ""
         self._readiness_tried_s = 0.0
         self._command_results: dict[str, str] = {}
         #: By channel, the offset and file ID to read next, and the end of the text before them.
@@ -249,14 +253,16 @@ class Monitor:
         assert check is not None
         while True:
             began_s = now_s()
+            hint = ""
             try:
                 failure = await self._attempt("readiness", check)
             except AttemptError as error:
-                failure = str(error)
+                failure = error.notice.title
+                hint = error.notice.hint
             if not failure:
                 await self._report(CheckOutcome.PASSED)
                 return
-            self._readiness_failure = failure
+            self._readiness_failure = failure, hint
             self._readiness_tried_s = began_s
             await self._report_not_ready(check)
             await asyncio.sleep(check.period_s)
@@ -283,7 +289,8 @@ class Monitor:
             # A process stays LATE if new rules raise `within`, but it has not missed the new limit.
             is_over = now_s() >= self._deadline_s(check.within_s) or self._is_late
             result += f" within {check.within_s} s" if is_over else " within its previous limit"
-        reason = self._reason("readiness", check, f"{result}: {self._readiness_failure}")
+        failure, hint = self._readiness_failure
+        reason = self._reason("readiness", check, f"{result}: {failure}", hint)
         health = HealthState.LATE if is_late else HealthState.WAITING
         is_new = (run.health, run.health_reason) != (health, reason)
         if is_new and run.health is not HealthState.UNHEALTHY:
@@ -501,14 +508,14 @@ class Monitor:
         if self._facts.is_adopted:
             raise AttemptError(*_OUTPUT_LOST)
         pending = list(self._log_positions)
-        problems = {} if "stdout" in pending else {"stdout": _log_problem("stdout", "no log file")}
+        problems = {} if "stdout" in pending else {"stdout": AttemptError(*_NO_LOG)}
         while pending:
             channel = pending.pop(0)
             offset, file_id, before = self._log_positions[channel]
             argument = f"{channel} {LOG_PIECE_BYTES} {offset} {file_id}"
             done = await self._request("tail", argument=argument)
             if done.fault:
-                problems[channel] = _log_problem(channel, done.text)
+                problems[channel] = AttemptError(f"{channel} cannot be read: {done.text}")
                 continue
             piece, offset, file_id, has_more, has_gap = json.loads(done.result)
             searched = _TERMINAL_CODE.sub("", piece if has_gap else before + piece)
@@ -529,13 +536,13 @@ class Monitor:
             return check.target
         return check.target % {"process_num": self._facts.process_num, "host": self._host.name}
 
-    def _reason(self, element: str, check: Check, result: str) -> str:
+    def _reason(self, element: str, check: Check, result: str, hint: str = "") -> str:
         """Return a text for `health_reason`. A long one loses part of its target, or its hint."""
         subject = f"{element} {check.kind} {hide_url_secrets(self._target(check))}".rstrip()
-        if len(subject) + len(result) >= ERROR_LENGTH_MAX:
-            subject = subject[: ERROR_LENGTH_MAX // 2]
-            result = result.partition(". Hint:")[0]
-        return f"{subject} {result}"[:ERROR_LENGTH_MAX]
+        reason = f"{subject} {result}" + (f". Hint: {hint}" if hint else "")
+        if len(reason) > ERROR_LENGTH_MAX:
+            reason = f"{subject[: ERROR_LENGTH_MAX // 2]} {result}"
+        return reason[:ERROR_LENGTH_MAX]
 
     def _set_warning(self, element: str, error: AttemptError | None) -> None:
         """Record why the attempts of an element cannot be made, or with None that they can."""
@@ -550,9 +557,3 @@ class Monitor:
         if warning != self.warnings.get(key):
             self.warnings[key] = warning
             self._host.log.write("warn", "a health check cannot run", [("why", warning)])
-
-
-def _log_problem(channel: str, cause: str) -> AttemptError:
-    """Return why the output of a channel cannot be searched, with a hint."""
-    hint = f"set {channel}_logfile to a regular file, and run 'supervisorctl update'"
-    return AttemptError(f"{channel} cannot be read: {cause}", "" if "Hint:" in cause else hint)

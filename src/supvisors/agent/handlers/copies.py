@@ -16,7 +16,6 @@ from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, ClusterView
 from supvisors.domain.model import (
-    BY_SURVIVAL,
     PRESENT_STATES,
     AddressState,
     ProcessState,
@@ -98,8 +97,8 @@ def _copy(report: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> CopyBody:
     started_ms = 0
     if info.state in (ProcessState.STARTING, ProcessState.RUNNING):
         started_ms = local_date_ms(info.event_ns, offsets_ms.get(report.address, 0))
-    # A process becomes RUNNING `startsecs` after its start. An adopted one reports its start.
-    if started_ms and info.state is ProcessState.RUNNING and info.cause != BY_SURVIVAL:
+    # A process becomes RUNNING `startsecs` after its start.
+    if started_ms and info.state is ProcessState.RUNNING:
         started_ms -= round(info.timing.startsecs * 1000)
     return {
         "address": report.address,

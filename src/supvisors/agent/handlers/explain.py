@@ -16,7 +16,7 @@ from supvisors.api import results
 from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import SlotStatus
-from supvisors.domain.model import ExitFacts, HealthState, Transition, without_details
+from supvisors.domain.model import ExitFacts, HealthState, Transition
 
 _NO_EXIT = ExitFacts()
 
@@ -79,7 +79,7 @@ def _member(
         "state": status.state.value if status else "",
         "reason": status.reason if status else "",
         "subject": status.subject if status else "",
-        "why": without_details(status.text) if status else "",
+        "why": status.text if status else "",
     }
 
 
@@ -89,6 +89,7 @@ def _slot(slot: SlotStatus) -> results.SlotBody:
         "state": slot.state.value,
         "reason": slot.reason,
         "why": slot.text,
+        "details": slot.details,
         "hint": slot.hint,
     }
 
@@ -100,6 +101,7 @@ def _transition(change: Transition, offsets_ms: Mapping[str, int]) -> results.Tr
         "from": change.before.name if change.before is not None else "",
         "to": change.after.name,
         "why": change.why,
+        "details": change.details,
     }
 
 
@@ -139,7 +141,10 @@ def _facts(
         "run_time_ms": exit_facts.run_time_ms,
         "spawn_error": exit_facts.spawn_error,
         "restarts": info.restarts,
-        "cause": info.cause if lost is None else lost.why,
+        "cause": where.cause.text,
+        "cause_code": where.cause.code.value,
+        "cause_details": where.cause.details,
+        "previous_address": where.cause.previous_address,
         "decided": where.decided,
         "health": (where.health.state if where.health else HealthState.NONE).name,
         "health_reason": where.health.reason if where.health else "",

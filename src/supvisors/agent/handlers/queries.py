@@ -133,9 +133,18 @@ def get_history(context: CommandContext, seconds: int) -> list[results.HistoryEn
     since_ms = time.time_ns() // NS_PER_MS - 1000 * seconds
     return [
         HistoryEntryBody(
-            date_ms=t_ms, kind=kind, code=code, who=who, what=what, why=why, failure=failure
+            date_ms=entry.t_ms,
+            kind=entry.kind,
+            code=entry.code,
+            who=entry.who,
+            what=entry.what,
+            why=entry.why,
+            failure=entry.is_failure,
+            address=entry.address,
+            count=entry.crashes or 1,
+            first_ms=entry.first_ms or entry.t_ms,
         )
-        for t_ms, kind, who, what, why, failure, code in context.history(since_ms)
+        for entry in context.history(since_ms)
     ]
 
 
@@ -255,6 +264,7 @@ def _plan(plan: PlanStatus) -> results.PlanBody:
         "active": list(plan.active),
         "waiting": list(plan.waiting),
         "why": plan.why,
+        "waits": list(plan.waits),
         "cause": plan.cause,
         "address": plan.address,
     }

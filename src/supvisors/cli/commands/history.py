@@ -1,4 +1,4 @@
-"""`supvisors history`: prints past host failures, elections and commands, one per line."""
+"""`supvisors history`: prints past crashes, host failures, elections and commands, one per line."""
 
 from __future__ import annotations
 
@@ -42,11 +42,12 @@ def history(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show past host failures, elections and operator commands.
+    """Show past crashes, host failures, elections and commands.
 
     Each line shows the time, the subject, the event and its cause, oldest first. The history covers
-    hosts, master elections, plans, conflicts and operator commands. An automatic restart that keeps
-    recurring is listed at most five times. To include every state change of programs, use
+    hosts, master elections, plans, conflicts, operator commands and crashes. A crash loop is one
+    entry with a count, at the time of its latest crash. An automatic restart that keeps recurring
+    is listed at most five times. To include every state change of programs, use
     'supvisors events --since 8h'.
     """
     agent = server.connect(conf)
@@ -79,7 +80,8 @@ def line(entry: HistoryEntryBody) -> str:
     """Format a history entry as one line, with its timestamp in the local time zone."""
     who = f"{entry['who']}: " if entry["who"] else ""
     why = f" ({entry['why']})" if entry["why"] else ""
-    return printable(f"{date_text(entry['date_ms'])}  {who}{entry['what']}{why}")
+    first = f" since {date_text(entry['first_ms'])}" if entry["count"] > 1 else ""
+    return printable(f"{date_text(entry['date_ms'])}  {who}{entry['what']}{first}{why}")
 
 
 class InterleavedHistory:
@@ -103,7 +105,8 @@ class InterleavedHistory:
         self._write = write
         self._entries: deque[HistoryEntryBody] = deque()
         try:
-            self._entries += _mentioning(about, server.connect(conf).get_history(_age_s(since)))
+            found = _mentioning(about, server.connect(conf).get_history(_age_s(since)))
+            self._entries += (each for each in found if each["kind"] != "crash")  # these are events
         except CommandError as error:
             print_notice(
                 f"showing only process events, because the cluster history is unavailable: {error}"

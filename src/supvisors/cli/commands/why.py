@@ -127,7 +127,7 @@ def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> No
                 change["address"],
                 Text(change["from"], QUIET),
                 Text(change["to"], STYLES.get(change["to"], "")),
-                change["why"],
+                _with_details(change["why"], change["details"]),
             )
             for change in found["transitions"]
         ),
@@ -147,7 +147,8 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
         yield "decided", found["decided"]
     for slot in found["slots"]:
         prefix = f"{slot['replica']}: " if slot["replica"] else ""
-        yield "state", f"{prefix}{slot['state'].replace('_', ' ')}: {slot['why']}"
+        why = _with_details(slot["why"], slot["details"])
+        yield "state", f"{prefix}{slot['state'].replace('_', ' ')}: {why}"
         if slot["hint"]:
             yield "hint", slot["hint"]
     if not found["managed"] and not found["slots"] and found["wanted"] == "auto":
@@ -159,6 +160,10 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
         else "none: its group is not in the rules file"
     )
     yield "rule", managed
+
+
+def _with_details(why: str, details: str) -> str:
+    return f"{why} [details: {details}]" if details else why
 
 
 def _state_with_health(facts: FactsBody) -> Text:

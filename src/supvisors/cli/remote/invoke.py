@@ -88,8 +88,7 @@ def _poll_progress(agent: AgentClient, plan_filter: PlanFilter) -> list[str]:
         plans = agent.with_timeout(POLL_TIMEOUT_S).get_plans()
     except CommandError:
         return []  # a lasting problem also fails the main call
-    # After its cause, `why` lists the checks and the requirements that the plan waits for.
     return [
-        "; ".join([plan_line(plan), *printable(plan["why"]).split("; ")[1:]])
+        "; ".join([plan_line(plan), *map(printable, plan["waits"])])
         for plan in filter(plan_filter, plans)
     ]

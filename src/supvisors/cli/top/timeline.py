@@ -63,7 +63,8 @@ class Timeline:
     def add_history(self, batch: Sequence[HistoryEntryBody]) -> None:
         """Add polled cluster events, such as elections, except repeats of the previous poll."""
         for entry in batch:
-            if tuple(entry.values()) not in self._last_batch:
+            # The process events already show each crash.
+            if entry["kind"] != "crash" and tuple(entry.values()) not in self._last_batch:
                 is_problem = entry["failure"]
                 name = entry["who"] or "Supvisors"
                 what = (entry["what"], BAD if is_problem else "")

@@ -22,7 +22,7 @@ from supvisors.core.protocol.records import Cause, DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
-from supvisors.domain.runs import COMMAND_TIMEOUT_S, RunCommand
+from supvisors.domain.runs import BY_NOTHING, COMMAND_TIMEOUT_S, ProcessCause, RunCommand
 
 TIMEOUT_S: Final = COMMAND_TIMEOUT_S
 #: The timeout for a configuration check, which runs in a separate process.
@@ -140,7 +140,7 @@ class PeerCalls:
         outcome: Outcome,
         leader: Vote | None = None,
         *,
-        cause: str = "",
+        cause: ProcessCause = BY_NOTHING,
         request: Request | None = None,
         run: RunCommand | None = None,
         command: Cause | None = None,
@@ -174,7 +174,8 @@ class PeerCalls:
             ("address", address.name),
             ("action", action),
             ("process", namespec or None),
-            ("cause", cause or None),
+            ("cause", cause.text or None),
+            ("details", cause.details or None),
             ("id", number),
             level="debug" if pending.is_read else "info",
         )

@@ -131,7 +131,7 @@ class Plans:
             self._note(
                 "a plan was overridden",
                 plan,
-                explain.describe_in_detail(plan.overridden_by),
+                explain.describe(plan.overridden_by),
                 code="plan_overridden",
             )
         elif plan.failure:
@@ -143,7 +143,7 @@ class Plans:
         facts = (
             ("who", plan.who),
             ("verb", plan.action),
-            ("why", explain.describe_in_detail(plan.cause, plan.application)),
+            *explain.log_facts(plan.cause, plan.application),
             ("text", text),
         )
         self._outbox.note(reason, *facts, level="debug", code=code)
@@ -185,7 +185,7 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
         parts.append(plan.application)
     active = {each.slot.namespec for each in plan.slots.values() if _is_active(each)}
     waiting = {each.slot.namespec: each.slot.rule.start_sequence for each in plan.slots.values()}
-    waits = islice(_waits(plan, describe_entry), NAMES_MAX)
+    waits = tuple(islice(_waits(plan, describe_entry), NAMES_MAX))
     return PlanStatus(
         "/".join(filter(None, parts)),
         _action_of(plan.slots.values()),
@@ -195,6 +195,7 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
         "; ".join([explain.describe(plan.cause, plan.application), *waits]),
         cause.kind.value,
         cause.address,
+        waits,
     )
 
 

@@ -173,7 +173,7 @@ class ProgressTracker:
             return
         first = fatal[min(fatal)]
         why = explain.explain(cluster, first)
-        self._processes.override(name, why)
+        self._processes.override(name, why, explain.failure_code(first))
         is_new = name not in self._fatal
         self._fatal.add(name)
         if is_new and first.status.reason not in RETRIES:  # those are logged once, by `Plans`

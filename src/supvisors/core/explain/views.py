@@ -44,7 +44,7 @@ from supvisors.core.view import (
     ProcessExplanation,
     SlotStatus,
 )
-from supvisors.domain.model import ALL_ADDRESSES, AddressState, ProcessState
+from supvisors.domain.model import ALL_ADDRESSES, AddressState, CauseCode, ProcessState
 
 _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,
@@ -187,7 +187,14 @@ class Views:
             if is_latest and self.cluster().host(run.address).state is not HostState.REPORTING:
                 why = f"self_fence: the lease of {run.address} has expired"
                 at_ns = self._clock.wall_ns
-                lost = LostHostState(ProcessState.FATAL, at_ns, at_ns, why, is_declared=False)
+                lost = LostHostState(
+                    ProcessState.FATAL,
+                    at_ns,
+                    at_ns,
+                    why,
+                    is_declared=False,
+                    cause=CauseCode.SELF_FENCE,
+                )
                 self._processes.presume_ended(address, process, lost)
                 self._publisher.presumed_end(process, address)
                 self._publisher.processes([process])
@@ -406,7 +413,9 @@ class Views:
             blocker = self._blocker(status.subject)
         text = explain.explain(cluster, outcome, blocker)
         hint = explain.hint(cluster, outcome, self._processes.info_at)
-        return SlotStatus(replica, status.state, status.reason.value, text, hint, status.subject)
+        details = explain.status_details(outcome, self._processes.find(status.subject))
+        reason = status.reason.value
+        return SlotStatus(replica, status.state, reason, text, hint, status.subject, details)
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)
@@ -417,7 +426,7 @@ class Views:
             state = "disabled"
         elif process.present:
             state = "down on some hosts"
-        return explain.describe_blocker(state, process.rule)
+        return f"{state}. Not started because that program is required"
 
 
 def _may_be_misplaced(slot: Slot) -> bool:
@@ -473,7 +482,5 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
 
 def _intent(cause: Cause, name: str, wanted: IntentState) -> Intent:
     by = cause.accepted_by or cause.address
-    # `status` shows the count as a note, which needs no request ID.
-    why = explain.describe(cause) if wanted == "surplus" else explain.describe_in_detail(cause)
     kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
-    return Intent(kind, name, wanted, cause.timestamp, by, why)
+    return Intent(kind, name, wanted, cause.timestamp, by, explain.describe(cause))

@@ -24,6 +24,7 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.domain.model import (
     PID_STATES,
+    CauseCode,
     ExitFacts,
     ProcessEvent,
     ProcessFacts,
@@ -126,8 +127,9 @@ class ProcessChangeHandler:
         process, before = self._processes.change(address, change)
         self._note_change(address, change, before)
         info = process.infos[address]
-        if address is self._local:
-            self._note_failure(process, info, change)
+        cause = info.cause(process.rule)
+        if address is self._local and cause.code is CauseCode.CRASH:
+            self._note_failure(process, change)
         state = info.state
         address.stream.number = change.number
         self.sequencer.publish(
@@ -143,24 +145,20 @@ class ProcessChangeHandler:
                 info.pid if state in PID_STATES else 0,
                 address.name,
             ),
-            ProcessFacts.of(info.exit, info.restarts, info.reason),
+            ProcessFacts.of(info.exit, info.restarts, cause),
         )
         self._publisher.process(process)
         self._publisher.loading(address)
         self._observer.changed(address, process, before, info)
 
-    def _note_failure(self, process: Process, info: ProcessInfo, change: ProcessChanged) -> None:
-        keeps_running = process.rule.keeps_running and not process.rule.is_one_shot(info.kind)
-        is_unwanted = not change.expected or keeps_running
-        has_crashed = change.state is ProcessState.EXITED and is_unwanted
-        if has_crashed or change.state in (ProcessState.BACKOFF, ProcessState.FATAL):
-            self._outbox.note(
-                "process failed",
-                ("process", process.namespec),
-                ("state", change.state.name),
-                *(_facts_of(change.exit) if change.exit is not None else ()),
-                level="warn",
-            )
+    def _note_failure(self, process: Process, change: ProcessChanged) -> None:
+        self._outbox.note(
+            "process failed",
+            ("process", process.namespec),
+            ("state", change.state.name),
+            *(_facts_of(change.exit) if change.exit is not None else ()),
+            level="warn",
+        )
 
     def _note_change(
         self, address: Address, change: ProcessChanged, before: ProcessInfo | None

@@ -14,7 +14,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.orchestration import explain
-from supvisors.core.orchestration.explain import describe_in_detail
+from supvisors.core.orchestration.explain import process_cause
 from supvisors.core.protocol.messages import CallResult, RpcAction
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
@@ -93,7 +93,7 @@ class DirectCommands:
                 part.namespec,
                 arguments,
                 on_response,
-                cause=describe_in_detail(cause),
+                cause=process_cause(cause),
                 command=cause,
             )
 

@@ -19,7 +19,7 @@ from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
 from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.role_changes import RoleChanges
 from supvisors.core.operators.waiting import WaitingRequests
-from supvisors.core.orchestration.explain import describe_in_detail
+from supvisors.core.orchestration.explain import process_cause
 from supvisors.core.orchestration.requests import (
     MASTERLESS,
     MasterNotReadyError,
@@ -412,7 +412,7 @@ class RequestForwarder:
             self._calls.done(CallResult(call.call_id, "FAILED", text))
 
     def _run(self, call: Call, argument: str) -> None:
-        cause = call.cause if call.command is None else describe_in_detail(call.command)
+        cause = call.cause if call.command is None else process_cause(call.command)
         self._outbox.emit(
             RunLocal(call.call_id, call.action, call.namespec, argument, cause, call.run)
         )

@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, overridden
-from supvisors.core.orchestration.explain import describe_in_detail
+from supvisors.core.orchestration.explain import describe, log_facts
 from supvisors.core.plausibility import is_plausible_timestamp
 from supvisors.core.protocol.messages import Call, CallResult, Location
 from supvisors.core.protocol.records import (
@@ -145,10 +145,8 @@ class DesiredExchange:
             desired.save()
         written = desired.take_written()
         for record in written:
-            why = describe_in_detail(max(record.causes))
-            self._outbox.note(
-                "desired state changed", ("name", _display_name(record)), ("why", why)
-            )
+            why = log_facts(max(record.causes))
+            self._outbox.note("desired state changed", ("name", _display_name(record)), *why)
         if not self._directors.includes(self._addresses.local.name):
             return
         if written and self._directors.has_members:
@@ -164,8 +162,8 @@ class DesiredExchange:
             self._outbox.note(
                 "command overridden",
                 ("name", _display_name(after)),
-                ("command", describe_in_detail(late)),
-                ("by", describe_in_detail(max(after.start, after.stop))),
+                ("command", describe(late)),
+                ("by", describe(max(after.start, after.stop))),
                 code="command_overridden",
             )
             return
@@ -180,7 +178,7 @@ class DesiredExchange:
             "desired state received",
             ("name", _display_name(after)),
             ("wanted", state),
-            ("why", describe_in_detail(cause)),
+            *log_facts(cause),
             ("by", cause.request.partition("#")[0] or cause.address),
             level="debug",
             code="intent_received",

@@ -28,10 +28,8 @@ from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, obstacle
 from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES
 from supvisors.core.reconciler.status import START_TIMEOUT_S
+from supvisors.core.state.process import Process
 from supvisors.domain.model import (
-    BY_AUTOSTART,
-    BY_COMMAND,
-    DETAILS,
     NO_INDEX,
     ConciliationStrategy,
     HealthState,
@@ -39,7 +37,15 @@ from supvisors.domain.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.domain.runs import Phase, Run, hide_url_secrets
+from supvisors.domain.runs import (
+    BY_AUTOSTART,
+    BY_COMMAND,
+    CauseCode,
+    Phase,
+    ProcessCause,
+    Run,
+    hide_url_secrets,
+)
 
 #: A text names at most this many hosts.
 HOSTS_MAX: Final = 10
@@ -50,9 +56,9 @@ _DEFAULT_RULE: Final = ProcessRule()
 #: sentence starts with a name, because the web UI capitalises the first letter.
 _EVENTS: Final[Mapping[CauseKind, tuple[str, str]]] = {
     CauseKind.NONE: ("", ""),
-    CauseKind.MANUAL_START: (BY_COMMAND, ""),
-    CauseKind.MANUAL_STOP: (BY_COMMAND, ""),
-    CauseKind.AUTOSTART: (BY_AUTOSTART, ""),
+    CauseKind.MANUAL_START: (BY_COMMAND.text, ""),
+    CauseKind.MANUAL_STOP: (BY_COMMAND.text, ""),
+    CauseKind.AUTOSTART: (BY_AUTOSTART.text, ""),
     CauseKind.UPDATE: ("restarted after a configuration update on {address}", ""),
     CauseKind.RULES: ("started automatically", ""),
     CauseKind.COLD_START: ("started automatically after all directors were down", ""),
@@ -85,6 +91,33 @@ _EVENTS: Final[Mapping[CauseKind, tuple[str, str]]] = {
     CauseKind.HOST_RECONNECTED: ("host {address} returned with a copy that had been replaced", ""),
     CauseKind.CLUSTER_END: ("the cluster stops because {subject} failed on {address}", ""),
 }
+
+#: The published code of each cause, except for the commands, whose code is OPERATOR.
+_CODES: Final[Mapping[CauseKind, CauseCode]] = {
+    CauseKind.NONE: CauseCode.NONE,
+    CauseKind.CLUSTER_END: CauseCode.SHUTDOWN,
+    CauseKind.AUTOSTART: CauseCode.AUTOMATIC,
+    CauseKind.UPDATE: CauseCode.UPDATE,
+    CauseKind.RULES: CauseCode.AUTOMATIC,
+    CauseKind.COLD_START: CauseCode.AUTOMATIC,
+    CauseKind.CRASH: CauseCode.RECOVERY,
+    CauseKind.AUTORESTART: CauseCode.RECOVERY,
+    CauseKind.HOST_LOST: CauseCode.HOST_LOST,
+    CauseKind.HOST_SHUT_DOWN: CauseCode.SHUTDOWN,
+    CauseKind.HOST_RETURNED: CauseCode.AUTOMATIC,
+    CauseKind.SUPERVISORD_DIED: CauseCode.HOST_LOST,
+    CauseKind.SELF_FENCE: CauseCode.SELF_FENCE,
+    CauseKind.FAILURE_RESTARTS_APPLICATION: CauseCode.RECOVERY,
+    CauseKind.FAILURE_STOPS_APPLICATION: CauseCode.RECOVERY,
+    CauseKind.START_FAILURE_STOPS_APPLICATION: CauseCode.RECOVERY,
+    CauseKind.UPDATE_RESTARTS_APPLICATION: CauseCode.UPDATE,
+    CauseKind.HOME_CHANGED: CauseCode.AUTOMATIC,
+    CauseKind.HOME_FAILED: CauseCode.RECOVERY,
+    CauseKind.CONFLICT: CauseCode.CONFLICT,
+    CauseKind.HOST_RECONNECTED: CauseCode.CONFLICT,
+}
+#: The codes of a process that has ended because of its host.
+HOST_CODES: Final = frozenset({CauseCode.HOST_LOST, CauseCode.SHUTDOWN, CauseCode.SELF_FENCE})
 
 #: For each command, what the operator did.
 _COMMANDS: Final[Mapping[CauseKind, str]] = {
@@ -123,6 +156,14 @@ _POLICIES: Final[Mapping[RunningFailureStrategy, str]] = {
     RunningFailureStrategy.STOP_APPLICATION: "a failure stops its application",
     RunningFailureStrategy.RESTART_APPLICATION: "its programs fail over together",
 }
+
+#: The reasons that `failure_policy` explains.
+_BY_POLICY: Final = (
+    Reason.CRASHED,
+    Reason.HOST_LOST,
+    Reason.HOST_SHUT_DOWN,
+    Reason.APPLICATION_RESTARTS,
+)
 
 _InfoAt = Callable[[str, str], ProcessInfo | None]
 
@@ -168,7 +209,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "raise the count with 'supvisors scale {subject} N'",
     ),
     (State.STOPPED, Reason.HALTED): (
-        "the failure of {subject} stopped the application{details}",
+        "the failure of {subject} stopped the application",
         "fix {subject}, then run 'supvisors start {application}'",
     ),
     (State.STOPPED_BY_OPERATOR, Reason.NONE): ("it was stopped on {host} ({cause})", _START),
@@ -329,16 +370,33 @@ def describe(cause: Cause, name: str = "", started_on: str = "") -> str:
     return f"{operator} {_COMMANDS[cause.kind].format(target=target, count=cause.count)}".rstrip()
 
 
-def describe_in_detail(cause: Cause, name: str = "", started_on: str = "") -> str:
-    """Return the sentence of `describe`, followed by the request and the strategy, if any."""
-    return describe(cause, name, started_on) + _details(cause)
+def process_cause(cause: Cause, name: str = "", started_on: str = "") -> ProcessCause:
+    """Return the cause that the events of a start or stop carry. See `describe`."""
+    code = _CODES.get(cause.kind, CauseCode.OPERATOR)
+    return ProcessCause(code, describe(cause, name, started_on), _details(cause))
+
+
+def log_facts(cause: Cause, name: str = "") -> tuple[tuple[str, str | None], ...]:
+    """Return the fields of a log entry that describe a cause."""
+    return ("why", describe(cause, name)), ("details", _details(cause) or None)
+
+
+def failure_code(outcome: Outcome) -> CauseCode:
+    """Return the cause code of a program that Supvisors shows as FATAL."""
+    status = outcome.status
+    if status.reason is Reason.HOST_LOST:
+        is_fenced = outcome.slot.run is not None and outcome.slot.run.phase is Phase.FENCED
+        return CauseCode.SELF_FENCE if is_fenced else CauseCode.HOST_LOST
+    if status.reason is Reason.HOST_SHUT_DOWN:
+        return CauseCode.SHUTDOWN
+    code = _CODES.get(status.cause.kind) if status.reason is Reason.NO_HOST_FITS else None
+    return code if code in HOST_CODES else CauseCode.CRASH
 
 
 def _details(cause: Cause) -> str:
     request = f"{cause.kind.value} request {cause.request}" if cause.request else ""
     rule = _EVENTS[cause.kind][1] if _is_event(cause) else ""
-    details = ", ".join(filter(None, (request, rule or cause.strategy)))
-    return f"{DETAILS}{details}]" if details else ""
+    return ", ".join(filter(None, (request, rule or cause.strategy)))
 
 
 def _is_event(cause: Cause) -> bool:
@@ -383,7 +441,6 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         subject=status.subject,
         host=_host(outcome),
         cause=describe(status.cause, slot.namespec),
-        details=_details(status.cause),
         policy=failure_policy(slot.rule, status.reason),
         last_failure=last_failure(outcome),
         next_attempt=f"in {wait_s} s" if status.deadline_s and wait_s > 0 else "now",
@@ -608,12 +665,6 @@ def left_running(slot: Slot, *, is_drain: bool) -> str:
     return ""
 
 
-def describe_blocker(state: str, rule: ProcessRule) -> str:
-    """Return a phrase that explains why a required program keeps later ones from starting."""
-    strategy = _option("starting_failure_strategy", rule)
-    return f"{state}. Not started because that program is required{strategy}"
-
-
 def failed_hosts_of(outcome: Outcome) -> tuple[str, ...]:
     """Return the hosts on which the current attempt to start a program has failed."""
     assignment = outcome.slot.assignment
@@ -738,25 +789,46 @@ def _host(outcome: Outcome) -> str:
     return run.address if run is not None else outcome.slot.replica
 
 
+def status_details(outcome: Outcome, subject: Process | None) -> str:
+    """Return the option or strategy behind a program's status, or ''.
+
+    Args:
+        subject: the process that the status refers to, if any.
+    """
+    status = outcome.status
+    rule = outcome.slot.rule
+    if status.reason is Reason.HALTED:
+        return _details(status.cause)
+    if status.state is State.BLOCKED and status.reason is not Reason.REQUIREMENT and subject:
+        return _option("starting_failure_strategy", subject.rule)
+    option = _failure_policy(rule, status.reason)[1] if status.reason in _BY_POLICY else ""
+    return _option(option, rule) if option else ""
+
+
 def _option(name: str, rule: ProcessRule) -> str:
     value = getattr(rule, name)
     default = " (the default)" if value is getattr(_DEFAULT_RULE, name) else ""
-    return f"{DETAILS}{name} is {value.name}{default}]"
+    return f"{name} is {value.name}{default}"
 
 
 def failure_policy(rule: ProcessRule, reason: Reason) -> str:
-    """Return a "because ..." phrase for what follows a failure. Its details cite the rule."""
+    """Return a "because ..." phrase for what follows a failure."""
+    return _failure_policy(rule, reason)[0]
+
+
+def _failure_policy(rule: ProcessRule, reason: Reason) -> tuple[str, str]:
+    """Return the phrase of `failure_policy`, and the name of the option that decides, if any."""
     if (rule.is_service or rule.wait_exit) and reason is Reason.HOST_SHUT_DOWN:
-        return "because no other host can run it"
+        return "because no other host can run it", ""
     if rule.is_service and reason is Reason.CRASHED:
-        return f"because it never became ready{_option('starting_failure_strategy', rule)}"
+        return "because it never became ready", "starting_failure_strategy"
     if rule.wait_exit:
-        return "because wait_exit is set"
+        return "because wait_exit is set", ""
     strategy = rule.running_failure_strategy
     text = _POLICIES.get(strategy, "its rule acts only on a crash on a host that the rule allows")
     if strategy is RunningFailureStrategy.RESTART:
         text += f", and restarts the cluster at most once in {RESTART_INTERVAL_S // 60} minutes"
-    return f"because {text}{_option('running_failure_strategy', rule)}"
+    return f"because {text}", "running_failure_strategy"
 
 
 def _why_not_automatic(rule: ProcessRule) -> str:

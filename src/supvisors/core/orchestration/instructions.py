@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.orchestration.explain import describe_in_detail
+from supvisors.core.orchestration.explain import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Cause
@@ -332,7 +332,7 @@ class HostInstructions:
                 namespec,
                 "",
                 partial(self._handle_response, namespec),
-                cause=describe_in_detail(stop),
+                cause=process_cause(stop),
                 run=RunCommand(run.incarnation, run.run_id, run.generation, run.round),
             )
 

@@ -8,12 +8,12 @@ from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.orchestration.explain import describe_in_detail
+from supvisors.core.orchestration.explain import HOST_CODES, process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.records import Key
 from supvisors.core.reconciler.model import PENDING_MAX, Command, Outcome
 from supvisors.core.shared import Shared
-from supvisors.domain.runs import RunCommand
+from supvisors.domain.runs import CauseCode, ProcessCause, RunCommand
 
 #: No further command is sent while this many calls are waiting for their responses. Starts can
 #: use up only half of that, so hosts that hang in them hold up no stop.
@@ -31,6 +31,7 @@ class CommandSender:
     def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
         self._clock = shared.clock
         self._addresses = shared.addresses
+        self._processes = shared.processes
         self._calls = coordinator.calls
         self._table = coordinator.table
         self._leadership = coordinator.leadership
@@ -88,7 +89,6 @@ class CommandSender:
     def _send(self, identity: _Identity, command: Command) -> None:
         run = command.run
         namespec = identity[0][1]
-        started_on = run.address if command.action == "start" else ""
 
         def on_response(_result: CallResult) -> None:
             self._repeats.append((self._clock.now + REPEAT_S, identity))
@@ -101,7 +101,7 @@ class CommandSender:
             self._desired.arguments(namespec, run.address) if command.action == "start" else "",
             on_response,
             self._leadership.vote,
-            cause=describe_in_detail(run.stop_requested or run.cause, namespec, started_on),
+            cause=self._cause(namespec, command),
             run=RunCommand(
                 run.incarnation,
                 run.run_id,
@@ -112,6 +112,20 @@ class CommandSender:
             ),
             is_void=lambda: self._command(identity) is None,
         )
+
+    def _cause(self, namespec: str, command: Command) -> ProcessCause:
+        run = command.run
+        cause = run.stop_requested or run.cause
+        is_start = command.action == "start"
+        found = process_cause(cause, namespec, run.address if is_start else "")
+        # The records do not say how a program has failed, but its state on that host does.
+        failed = self._processes.find(cause.subject) if found.code is CauseCode.RECOVERY else None
+        host = self._addresses.get(cause.address)
+        if failed and host and host in failed.infos and not failed.is_alive_at(host):
+            code = failed.cause_at(host).code
+            if code in HOST_CODES or (code is CauseCode.UNHEALTHY and cause.subject == namespec):
+                found = found._replace(code=code)
+        return found._replace(previous_address=run.previous_address) if is_start else found
 
 
 def _identity(key: Key, command: Command) -> _Identity:

@@ -14,7 +14,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.orchestration.explain import describe_in_detail
+from supvisors.core.orchestration.explain import log_facts, process_cause
 from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
 from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, ClusterRecord
 from supvisors.core.replication.table import Table
@@ -33,21 +33,19 @@ def ending_after(crashes: Sequence[Cause], shared: Shared, table: Table) -> Clus
     """
     for cause in crashes:
         if cause.strategy == RunningFailureStrategy.SHUTDOWN:
-            shared.outbox.note(
-                "shutting down the cluster", ("why", describe_in_detail(cause)), level="warn"
-            )
+            shared.outbox.note("shutting down the cluster", *log_facts(cause), level="warn")
             return ClusterStop("shutdown", cause)
-    why = "why", describe_in_detail(crashes[0])
+    why = log_facts(crashes[0])
     stored = table.get(ClusterRecord().key)
     record = stored if isinstance(stored, ClusterRecord) else ClusterRecord()
     now_ns = shared.clock.wall_ns
     # The previous master's clock may have been ahead, which must not prevent restarts for long.
     if record.restarted_ns and abs(now_ns - record.restarted_ns) < RESTART_INTERVAL_S * NS_PER_S:
         text = f"not restarting the cluster again within {RESTART_INTERVAL_S // 60} minutes"
-        shared.outbox.note(text, why, level="warn")
+        shared.outbox.note(text, *why, level="warn")
         return None
     table.write(replace(record, restarted_ns=now_ns))
-    shared.outbox.note("restarting the cluster", why, level="warn")
+    shared.outbox.note("restarting the cluster", *why, level="warn")
     return ClusterStop("restart", crashes[0])
 
 
@@ -143,7 +141,7 @@ class SystemStop:
     def _send_command(self, address: Address, ending: ClusterStop) -> None:
         on_response = partial(self._handle_response, address.name)
         leader = self._leader()
-        cause = describe_in_detail(ending.cause)
+        cause = process_cause(ending.cause)
         self._calls.call(address, ending.action, "", "", on_response, leader, cause=cause)
 
     def _handle_response(self, name: str, _response: CallResult) -> None:

@@ -40,7 +40,7 @@ from supvisors.core.protocol.records import (
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ProgramReport
+from supvisors.domain.runs import BY_NOTHING, ProcessCause, ProgramReport
 
 
 @immutable
@@ -133,7 +133,7 @@ class ProcessChanged:
     Attributes:
         wall_ns: the time of the event by the clock of the address, in POSIX ns.
         exit: how the process exited, if this event is an exit.
-        cause, restarts, again: as in `ProcessInfo`, after the change.
+        cause, restarts, again: `last_cause` and the others of `ProcessInfo`, after the change.
         number: the number by which clients identify the event. It counts only the process events of
             this boot, from 1 and without gaps.
         report: the program's report, if it has changed.
@@ -149,7 +149,7 @@ class ProcessChanged:
     expected: bool = True
     pid: int = 0
     exit: ExitFacts | None = None
-    cause: str = ""
+    cause: ProcessCause = BY_NOTHING
     restarts: int = 0
     again: bool = False
     number: int = 0

@@ -25,7 +25,7 @@ from supvisors.core.protocol.records import (
     RulesRecord,
     TableRecord,
 )
-from supvisors.domain.immutable import immutable
+from supvisors.domain.immutable import immutable, replace
 from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
@@ -38,7 +38,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import RunCommand
+from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, RunCommand
 
 
 @immutable
@@ -704,7 +704,7 @@ class PublishedEvent:
 
     Attributes:
         number: the number of the event within the incarnation of its supervisord.
-        exit, restarts, reason: as in `ProcessFacts`.
+        exit, restarts, reason, cause, previous_address: as in `ProcessFacts`.
     """
 
     number: int
@@ -712,18 +712,22 @@ class PublishedEvent:
     exit: ExitFacts | None = None
     restarts: int = 0
     reason: str = ""
+    cause: NameOrEmpty = ""
+    previous_address: NameOrEmpty = ""
 
     @classmethod
     def of(cls, number: int, body: ProcessEvent, facts: ProcessFacts | None) -> PublishedEvent:
         """Create an instance from a process event and its optional details, such as the exit."""
         if facts is None:
             return cls(number, body)
-        return cls(number, body, facts.exit, facts.restarts, facts.reason)
+        why = facts.reason, facts.cause, facts.previous_address
+        return cls(number, body, facts.exit, facts.restarts, *why)
 
     @property
     def facts(self) -> ProcessFacts:
         """The details to publish with the event: exit, restart count and reason."""
-        return ProcessFacts.of(self.exit, self.restarts, self.reason)
+        cause = ProcessCause(CauseCode.NONE, self.reason, "", self.previous_address)
+        return replace(ProcessFacts.of(self.exit, self.restarts, cause), cause=self.cause)
 
 
 @immutable
@@ -778,7 +782,7 @@ class Call:
         heartbeat: the number of the last heartbeat received from the called agent, which lets that
             agent measure the age of the call on its own clock.
         timeout_s: how long after that heartbeat the call may still be executed.
-        cause: why the master starts or stops a process, as a message; see `ProcessInfo.cause`.
+        cause: why the master starts or stops a process.
         request: the request for the master, if `action` is `request`.
         desired: the records to merge, if `action` is `desired`.
         run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
@@ -795,7 +799,7 @@ class Call:
     agent_boot: Name
     heartbeat: Count
     timeout_s: Count
-    cause: str = ""
+    cause: ProcessCause = BY_NOTHING
     request: Request | None = None
     desired: tuple[DesiredState, ...] = ()
     run: RunCommand | None = None

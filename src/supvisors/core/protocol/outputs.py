@@ -26,7 +26,7 @@ from supvisors.core.protocol.messages import (
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
 from supvisors.domain.immutable import immutable
 from supvisors.domain.model import Body, ProcessFacts
-from supvisors.domain.runs import Instructions, RunCommand
+from supvisors.domain.runs import BY_NOTHING, Instructions, ProcessCause, RunCommand
 
 LogValue = str | int | float | bool | None
 
@@ -372,7 +372,7 @@ class RunLocal:
     action: RpcAction
     namespec: str
     argument: str
-    cause: str = ""
+    cause: ProcessCause = BY_NOTHING
     run: RunCommand | None = None
 
 

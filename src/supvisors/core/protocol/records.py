@@ -280,6 +280,7 @@ class RunRecord:
         is_retry: it follows a back-off, so the program counts as failed until this run is ready.
         is_replaced: a master has started another copy in its place.
         replaced_after_ms: how long its host had been silent by then, or 0 if that is unknown.
+        previous_address: the host of the copy that it replaces, if that is another host.
     """
 
     address: str
@@ -304,11 +305,17 @@ class RunRecord:
     is_retry: bool = False
     is_replaced: bool = False
     replaced_after_ms: int = 0
+    previous_address: NameOrEmpty = ""
 
     @property
     def is_active(self) -> bool:
         """Whether the run is pending, starting or running, and no stop has been requested."""
         return self.phase in ACTIVE_PHASES and self.stop_requested is None
+
+    def address_left_for(self, host: str) -> str:
+        """Return the `previous_address` of the next run, on `host`. Failed starts are skipped."""
+        left = self.address if self.has_started else self.previous_address or self.address
+        return "" if left == host else left
 
     def is_stopped_for(self, kind: CauseKind) -> bool:
         """Return whether the master has requested its stop for this kind of cause."""
@@ -346,6 +353,11 @@ class Assignment:
     @property
     def key(self) -> Key:
         return slot_key(self.namespec, self.replica)
+
+    @property
+    def presumed_runs(self) -> list[RunRecord]:
+        """The runs whose end their lost hosts have not confirmed."""
+        return [run for run in (self.run, *self.others) if run.is_presumed]
 
     @property
     def timestamp(self) -> int:

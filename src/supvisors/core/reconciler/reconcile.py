@@ -381,17 +381,17 @@ class _Plan:
             cause=attempt.cause,
             failures=attempt.failures,
             is_retry=attempt.is_retry,
+            previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
         )
-        previous = slot.assignment
-        earlier = (previous.run, *previous.others) if previous is not None else ()
+        previous = slot.assignment or Assignment(slot.namespec, slot.replica, run)
         assignment = Assignment(
             slot.namespec,
             slot.replica,
             with_self_fence(slot, run, slot.rule.self_fence),
-            others=tuple(as_replaced(self._cluster, each) for each in earlier if each.is_presumed),
+            others=tuple(as_replaced(self._cluster, each) for each in previous.presumed_runs),
             failed_hosts=attempt.failed_hosts,
             restart_attempts=attempt.restart_attempts,
-            halted_at=previous.halted_at if previous is not None else 0,
+            halted_at=previous.halted_at,
             unhealthy_hosts=attempt.unhealthy_hosts,
         )
         return replace(slot, assignment=assignment, changed_s=self._cluster.now_s, reserved_on="")

@@ -1,7 +1,7 @@
 """Records the last `TRANSITIONS_MAX` state changes of each process, oldest first.
 
 Each change has a readable cause, which is built from the data that supervisord reports: who started
-or stopped the process (`ProcessInfo.cause`) and how it exited (`ExitFacts`).
+or stopped the process (`ProcessInfo.last_cause`) and how it exited (`ExitFacts`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,11 @@ def remember(
 ) -> None:
     """Append a state change on one host, with its reason, to the process's recent history."""
     state_before = before.state if before is not None else None
-    _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
+    details = info.cause(process.rule).details
+    _add(
+        process,
+        Transition(info.event_ns, address.name, state_before, info.state, why(info), details),
+    )
 
 
 def remember_loss(process: Process, address: Address, before: ProcessState) -> None:
@@ -47,7 +51,7 @@ def why(info: ProcessInfo) -> str:
         return f"it ended too early: {describe_exit(info.exit)}; Supervisor tries again"
     if info.state is ProcessState.FATAL:
         return f"Supervisor gave up: {describe_exit(info.exit)}"
-    return info.cause
+    return info.last_cause.text
 
 
 def describe_exit(facts: ExitFacts | None) -> str:

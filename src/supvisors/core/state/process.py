@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import chain
 from operator import attrgetter
 from typing import Final
 
@@ -31,7 +32,7 @@ from supvisors.domain.model import (
     Transition,
     namespec,
 )
-from supvisors.domain.runs import ProgramKind
+from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, ProgramKind
 
 #: The merged state is the first of these that any address reports.
 _PRECEDENCE: Final = (
@@ -75,6 +76,7 @@ class LostHostState:
     since_ns: int = 0
     why: str = ""
     is_declared: bool = True
+    cause: CauseCode = CauseCode.HOST_LOST
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +92,7 @@ class Override:
 
     why: str
     after_ns: int
+    cause: CauseCode
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +103,7 @@ class ProcessOnAddress:
         lost: the assumed state if the host is lost, otherwise None.
         decided: why the process is shown as FATAL, if no supervisord reports that; otherwise ''.
         health: its health on that host, or None if that is NONE.
+        cause: that of its state on that host.
     """
 
     address: str
@@ -107,6 +111,7 @@ class ProcessOnAddress:
     lost: LostHostState | None = None
     decided: str = ""
     health: HealthStatus | None = None
+    cause: ProcessCause = BY_NOTHING
 
 
 @dataclass(slots=True, eq=False)
@@ -229,13 +234,23 @@ class Process:
         return decided.why
 
     @property
-    def cause(self) -> str:
-        """A readable reason for the process's state, such as who stopped it or a lost host."""
-        if self.decision or self.newest is None:
-            return self.decision
-        address = self.newest if self.present else self._last
-        forced = self.forced.get(address)
-        return forced.why if forced is not None else self.infos[address].reason
+    def cause(self) -> ProcessCause:
+        """The cause of the merged state, such as an operator's stop or a lost host."""
+        if self.decided is not None and self.decision:
+            return ProcessCause(self.decided.cause, self.decision)
+        if self.newest is None:
+            return BY_NOTHING
+        if not self.present:
+            return self.cause_at(self._last)
+        state, _ = self._merged()
+        hosts = chain([self.newest], self.present)
+        return self.cause_at(next(each for each in hosts if self.infos[each].state is state))
+
+    def cause_at(self, address: Address) -> ProcessCause:
+        """Return the cause of the state on a host that has the process."""
+        if (lost := self.forced.get(address)) is not None:
+            return ProcessCause(lost.cause, lost.why)
+        return self.infos[address].cause(self.rule)
 
     @property
     def _last(self) -> Address:

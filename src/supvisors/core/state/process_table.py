@@ -46,7 +46,7 @@ from supvisors.domain.model import (
     ProcessStatus,
     Timing,
 )
-from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, ProgramReport
+from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX, CauseCode, ProcessCause, ProgramReport
 
 
 class ChangeFeed:
@@ -136,11 +136,11 @@ class ProcessTable:
         """Return the declared load of the processes that run on a host, in percent, at most 100."""
         return min(100, self._loadings[address])
 
-    def override(self, namespec: str, why: str) -> None:
+    def override(self, namespec: str, why: str, cause: CauseCode = CauseCode.CRASH) -> None:
         """Show a process as FATAL until its next event. An empty `why` removes the override."""
         process = self.find(namespec)
         if process is not None:
-            process.decided = Override(why, process.newest_ns) if why else None
+            process.decided = Override(why, process.newest_ns, cause) if why else None
 
     def reread(self, rules: RuleBook) -> None:
         """Apply new placement rules to all processes, and recompute host loads and conflicts.
@@ -298,12 +298,15 @@ class ProcessTable:
         name = address.name
         lost = f"host {name} stopped responding"
         why = f"the supervisord of {name} was shut down" if left else lost
+        cause = CauseCode.SHUTDOWN if left else CauseCode.HOST_LOST
         for process in self.known_to(address):
             if not process.is_alive_at(address):
                 continue
             stopping = left or process.infos[address].state is ProcessState.STOPPING
             state = ProcessState.STOPPED if stopping else ProcessState.FATAL
-            self.presume_ended(address, process, LostHostState(state, at_ns, at_ns, why))
+            self.presume_ended(
+                address, process, LostHostState(state, at_ns, at_ns, why, cause=cause)
+            )
             touched.append(process)
         return touched
 
@@ -406,14 +409,14 @@ class ProcessTable:
 
 def _normalised(info: ProcessInfo) -> ProcessInfo:
     """Return a process's state without a stale PID, sharing common values to save memory."""
-    group, cause, timing = _shared(info.group, info.cause, info.timing)
+    group, cause, timing = _shared(info.group, info.last_cause, info.timing)
     program = info.name if info.program == info.name else info.program
     pid = info.pid if info.state in SPAWNED_STATES else 0
-    return replace(info, group=group, pid=pid, cause=cause, timing=timing, program=program)
+    return replace(info, group=group, pid=pid, last_cause=cause, timing=timing, program=program)
 
 
 @lru_cache(maxsize=256)
-def _shared(group: str, cause: str, timing: Timing) -> tuple[str, str, Timing]:
+def _shared(group: str, cause: ProcessCause, timing: Timing) -> tuple[str, ProcessCause, Timing]:
     return group, cause, timing
 
 
@@ -431,6 +434,7 @@ def reports_on(processes: Iterable[Process]) -> tuple[ProcessOnAddress, ...]:
             process.forced.get(address),
             process.decision,
             process.health.get(address),
+            process.cause_at(address),
         )
         for process in processes
         for address, info in sorted(process.infos.items())

@@ -19,7 +19,7 @@ from supervisor import events
 from supervisor.options import EventListenerConfig, ProcessGroupConfig
 from supervisor.process import ProcessStates
 
-from supvisors.domain.runs import ACTIVE_PHASES, Phase, Run
+from supvisors.domain.runs import ACTIVE_PHASES, BY_NOTHING, CauseCode, Phase, ProcessCause, Run
 from supvisors.plugin.agent_program import is_agent, is_own_program
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import own_instance
@@ -84,10 +84,10 @@ class Takeover:
         for process, entry in self._adopted:
             hooks = hooks_of(process)
             assert hooks is not None, "hooks are installed before exits are watched"
-            hooks.note_survival(boot_ns(entry.started))
+            hooks.note_survival(boot_ns(entry.started), entry.cause)
             self._watch_exit(entry, functools.partial(self._on_exit, process, entry))
             if not self._tracker.is_active(entry.namespec):
-                with hooks.causes.attributed_to(entry.stopping):
+                with hooks.causes.attributed_to(entry.cause if entry.stopping else BY_NOTHING):
                     process.stop()
 
         def replaced() -> None:
@@ -149,7 +149,7 @@ class Takeover:
         ):
             started = start_time(process.pid)
             if started is not None:
-                stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""
+                stopping = state == ProcessStates.STOPPING
                 entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
                 entry = replace(entry, killasgroup=entry.killasgroup or has_checks)
                 self._table.change(lambda table: table.add(entry))
@@ -235,7 +235,8 @@ class Takeover:
         if process.state == ProcessStates.RUNNING and self._tracker.is_stopped(entry.namespec):
             # An operator's stop was in progress when the previous agent exited.
             self._tracker.stop_by_command(entry.namespec)
-            hooks.causes.set_cause("an operator stopped it under the previous supervisord")
+            text = "an operator stopped it under the previous supervisord"
+            hooks.causes.set_cause(ProcessCause(CauseCode.OPERATOR, text))
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
         if _AGENT in self._replacing:
@@ -283,7 +284,7 @@ class _ExitWatcher:
         self._guard.report("Orphans")
 
 
-def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) -> PidEntry:
+def _entry(hooks: ProcessHooks, started: int, stopping: bool, run: Run | None) -> PidEntry:
     config = hooks.process.config
     return PidEntry(
         hooks.group,
@@ -298,6 +299,7 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) ->
         stopping,
         run,
         hooks.descendants,
+        hooks.causes.cause,
     )
 
 

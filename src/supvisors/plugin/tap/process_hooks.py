@@ -22,7 +22,8 @@ from supervisor.loggers import FileHandler
 from supervisor.options import split_namespec
 from supervisor.states import ProcessStates
 
-from supvisors.plugin.causes import BY_SURVIVAL, Causes, shutdown_cause
+from supvisors.domain.runs import BY_NOTHING, ProcessCause
+from supvisors.plugin.causes import Causes
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.log_reading import ProgramLog
@@ -51,7 +52,7 @@ class ReportedState:
     pid: int = 0
     event_ns: int = 0
     exit: dict[str, Any] | None = None
-    cause: str = ""
+    cause: ProcessCause = BY_NOTHING
     restarts: int = 0
     again: bool = False
 
@@ -270,14 +271,15 @@ class ProcessHooks:
         self._starting = None
         return timestamps
 
-    def note_survival(self, spawned_mono_ns: int) -> None:
-        """Record that the process was adopted from an earlier supervisord."""
+    def note_survival(self, spawned_mono_ns: int, cause: ProcessCause) -> None:
+        """Record that the process was adopted from an earlier supervisord, and keep its cause."""
         self.note_spawn(spawned_mono_ns)
         self.is_adopted = True
         self.health.record(ProcessStates.RUNNING, spawned_mono_ns / 1e9)
-        self.causes.set_cause(BY_SURVIVAL)
-        event_ns = int(self.process.laststart * 1e9)
-        self.reported = replace(self.reported, cause=BY_SURVIVAL, event_ns=event_ns)
+        cause = cause._replace(text="supervisord: it outlived the supervisord that started it")
+        self.causes.set_cause(cause)
+        running_ns = int((self.process.laststart + self.process.config.startsecs) * 1e9)
+        self.reported = replace(self.reported, cause=cause, event_ns=running_ns)
 
     def record_state(
         self,
@@ -294,18 +296,14 @@ class ProcessHooks:
         if state == ProcessStates.STOPPING:
             self.stopped_s = time.monotonic()
         before = self.reported
-        causes = self.causes
-        leaving = shutdown_cause(self.process.config.options.mood)
-        if leaving and state == ProcessStates.FATAL:  # from BACKOFF, without a call of `stop`
-            causes.set_cause(leaving)
         self.reported = ReportedState(
             state,
             expected,
             self.process.pid,
             wall_ns,
             exit_facts or before.exit,
-            causes.cause,
-            causes.restarts,
+            self.causes.cause,
+            self.causes.restarts,
             again,
         )
         self.health.record(

@@ -17,9 +17,16 @@ from typing import Any, Final
 from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
-from supvisors.domain.runs import CheckOutcome, ExecutionId, Instructions, RunCommand
+from supvisors.domain.runs import (
+    BY_SELF_FENCE,
+    CauseCode,
+    CheckOutcome,
+    ExecutionId,
+    Instructions,
+    ProcessCause,
+    RunCommand,
+)
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
-from supvisors.plugin.causes import BY_SELF_FENCE
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.failover_rules import read_group_rules
 from supvisors.plugin.guard import Guard
@@ -428,7 +435,7 @@ class RunControl:
         self._unhealthy[hooks] = ProcessGroup(hooks.process.pid)
         self._add_descendants(self._unhealthy[hooks])
         hooks.descendants = self._unhealthy[hooks].descendants
-        with hooks.causes.attributed_to(run.health_reason):
+        with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, run.health_reason)):
             hooks.process.stop()
         return None
 
@@ -452,7 +459,8 @@ class RunControl:
             namespec = hooks.namespec
             if self.tracker.is_health_restarting(namespec) and self.tracker.respawn(namespec):
                 hooks.causes.is_counted_restart = True
-                with hooks.causes.attributed_to(f"restarted because {hooks.causes.cause}"):
+                text = f"restarted because {hooks.causes.cause.text}"
+                with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, text)):
                     hooks.process.spawn()
             self._check_gone(namespec)
 

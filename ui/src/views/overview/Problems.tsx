@@ -10,7 +10,7 @@ import type { ClusterProblem } from "../../api/types";
 import { HeldList } from "../../components/held";
 import { Age, Name, Sentence } from "../../components/text";
 import { clusterSummary, freshness, processes } from "../../state/cluster";
-import { formatNumber, pluralize, withoutDetails } from "../../state/format";
+import { formatNumber, pluralize } from "../../state/format";
 import { useQuery } from "../../state/query";
 import { linkTo } from "../../state/route";
 
@@ -63,7 +63,7 @@ function Affected({ problem }: { problem: ClusterProblem }) {
               `moved to ${address}`
             ) : (
               <span class="quiet" title={reason}>
-                — {withoutDetails(reason)}
+                — {reason}
               </span>
             )}
           </p>
@@ -136,7 +136,7 @@ function Problem({ problem, conflictIndex, ask }: ProblemProps) {
       </h3>
       {reason && (
         <p title={reason}>
-          <Sentence text={withoutDetails(reason)} />
+          <Sentence text={reason} />
         </p>
       )}
       {conflictIndex < 0 ? (
