@@ -341,6 +341,7 @@ class Agent:
         match output:
             case _ if isinstance(output, EventOutput):
                 self._router.publish(output)
+                self._events.history.add_crash(output)
                 self._control_socket.changed()
             case PublishLoss(lost):
                 self._router.publish_loss(lost)
