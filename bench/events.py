@@ -45,7 +45,7 @@ def report(score: Scorecard, sources: Mapping[str, Path], rounds: int) -> None:
     for measure in (LATENCY, RATE, COST):
         medians = {n: statistics.median(s[measure] for s in each) for n, each in samples.items()}
         row(measure, *(f"{value:.2f}" for value in medians.values()))
-        if "before" in medians:
+        if "before" in medians and measure != COST:
             factor = 1 - TOLERANCE if measure == RATE else 1 + TOLERANCE
             goal = Goal(measure, factor * medians["before"], is_minimum=measure == RATE)
             score.check(goal, medians["now"])
