@@ -27,6 +27,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     ProcessRule,
     RunningFailureStrategy,
+    StartingFailureStrategy,
 )
 from supvisors.domain.runs import BY_COMMAND
 from supvisors.runtime.run_tracker import Rejection
@@ -152,6 +153,20 @@ def test_missing_replica_is_a_failure_while_the_other_replica_is_a_retry() -> No
     assert cluster.where("shop:web") == ["beta"]
     assert Reason.RETRYING in reasons(cluster.nodes["alpha"].core, "shop:web")
     assert cluster.view("alpha").applications[0].minor_failure
+
+
+def test_starting_failure_strategy_stop_does_not_end_the_retries_after_crashes() -> None:
+    rule = replace(
+        ON_GAMMA,
+        required=True,
+        starting_failure_strategy=StartingFailureStrategy.STOP,
+        running_failure_strategy=RunningFailureStrategy.RESTART_APPLICATION,
+    )
+    cluster = ExecutingCluster(*HOSTS, rules={"shop:web": rule})
+    for _ in range(5):
+        cluster.seconds(10)
+        assert cluster.where("shop:web") == ["gamma"]
+        cluster.report_states("shop:web", "gamma", S.EXITED, expected=False)
 
 
 class WithoutStartRecords(ExecutingCluster):

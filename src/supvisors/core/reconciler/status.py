@@ -532,7 +532,8 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
     # A failed health check is not counted, because the check may be wrong. Its host paces those.
     is_counted = slot.rule.is_restarted and _has_crashed(run) and not run.was_unhealthy
     shortest_s = 0.0
-    if host is None and failed_hosts and not is_late and is_retried(slot, cause):
+    is_repeated = is_retried(slot, cause) or (slot.rule.is_service and slot.is_ready(run))
+    if host is None and failed_hosts and not is_late and is_repeated:
         # Every host has failed, so the list begins again, if possible after the last one.
         host = place(cluster, application, slot, cause, failed_hosts[-1:])
         host = host or place(cluster, application, slot, cause)
