@@ -66,6 +66,7 @@ class ExecutingCluster(LinkedCluster):
             )
             for state in states:
                 wall_ns = tap.wall_ns() + tap.seq
-                self._queue.append((name, tap.change(group, process, state, wall_ns=wall_ns)))
+                change = tap.change(group, process, state, wall_ns=wall_ns, cause=output.cause)
+                self._queue.append((name, change))
         if (record := tap.changed_reports()) is not None:
             self._queue.append((name, record))

@@ -50,6 +50,15 @@ def test_warns_from_the_third_crash_until_the_process_stays_up(name: str, addres
     assert not loops(cluster), "a single crash after the recovery is not a loop"
 
 
+def test_long_run_before_a_loop_does_not_prolong_the_warning() -> None:
+    cluster = shop()
+    crash(cluster, TOOL, LOCAL, 110)
+    crash(cluster, TOOL, LOCAL, 1.5, times=2)
+    assert loops(cluster)
+    cluster.seconds(11)
+    assert not loops(cluster)
+
+
 def test_the_warning_lasts_between_the_crashes_of_a_slow_loop() -> None:
     cluster = shop()
     crash(cluster, TOOL, LOCAL, 30, times=3)

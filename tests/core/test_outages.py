@@ -158,3 +158,16 @@ def test_spread_pool_has_a_major_failure_only_once_none_of_its_workers_is_ready(
         shop.run_for(5)
         assert published(shop)[-1].minor_failure or published(shop)[-1].major_failure
     assert published(shop)[-1].major_failure
+
+
+def test_return_to_a_former_host_does_not_revive_its_crash_loop() -> None:
+    alarms = watched(MOVING)
+    cluster = alarms.cluster
+    while cluster.where(WEB) == ["gamma"]:
+        exits(cluster, ExitFacts(code=1, run_time_ms=3000), again=False)
+        alarms.seconds(3)
+    alarms.seconds(30)
+    before = list(alarms.states())
+    cluster.request("alpha", "drain", "beta")
+    alarms.seconds(5)
+    assert (cluster.where(WEB), alarms.states()) == (["gamma"], before)

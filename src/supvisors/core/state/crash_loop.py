@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.domain.model import AGENT_GROUP, PRESENT_STATES, ProcessInfo, ProcessState
+from supvisors.domain.model import AGENT_GROUP, PRESENT_STATES, CauseCode, ProcessInfo, ProcessState
 
 #: This many consecutive crashes are a crash loop.
 LOOP_CRASHES: Final = 3
@@ -27,6 +27,13 @@ Crashes = tuple[float, ...]
 _STOPPED_STATES: Final = frozenset(
     {ProcessState.STOPPING, ProcessState.STOPPED, ProcessState.FATAL, ProcessState.UNKNOWN}
 )
+
+
+def is_fresh_start(before: ProcessInfo | None, info: ProcessInfo) -> bool:
+    """Return whether a process starts for a reason, such as a command, other than its last exit."""
+    is_retry = before is not None and before.state is ProcessState.BACKOFF
+    is_restart = info.last_cause.code in (CauseCode.NONE, CauseCode.RECOVERY)
+    return info.state is ProcessState.STARTING and not is_retry and not is_restart
 
 
 def after_change(crashes: Crashes, info: ProcessInfo) -> Crashes:
@@ -73,8 +80,8 @@ def is_looping(crashes: Crashes, info: ProcessInfo, state_age_s: float) -> bool:
 
 
 def _recovery_s(crashes: Crashes) -> float:
-    # Twice the longest run, so that the warning does not disappear between two crashes.
-    return min(max(RECOVERY_MIN_S, 2 * max(crashes)), SHORT_RUN_S)
+    # Twice the longest run between two crashes, so that the warning lasts until the next one.
+    return min(max(RECOVERY_MIN_S, 2 * max(crashes[1:])), SHORT_RUN_S)
 
 
 def _last_run_s(info: ProcessInfo) -> float:

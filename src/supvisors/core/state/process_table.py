@@ -236,6 +236,8 @@ class ProcessTable:
         before = process.infos.get(address)
         info = info_after(change, before)
         self._put(address, process, info)
+        if crash_loop.is_fresh_start(before, info):
+            self.crashes.pop((process, address), None)
         self._track_crashes(address, process, crash_loop.after_change, info)
         return process, before
 
