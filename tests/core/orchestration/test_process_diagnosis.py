@@ -185,7 +185,8 @@ def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
     it.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     assert warnings(it) == [
         "shop:web is not running on beta, although its rule requires a copy there: it was stopped "
-        f"on beta ({BY_COMMAND.text}). Hint: to start it, run 'supvisors start shop:web --address beta'"
+        f"on beta ({BY_COMMAND.text}). "
+        "Hint: to start it, run 'supvisors start shop:web --address beta'"
     ]
     it.set_intent("drained", "beta")
     assert warnings(it) == []

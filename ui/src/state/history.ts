@@ -65,7 +65,8 @@ export class History {
     const fresh = entries.filter(
       (each) =>
         each.dateMs <= (this.range.untilMs ?? Infinity) &&
-        (!byKey.has(each.key) || (each.kind === "crash" && byKey.get(each.key)?.what !== each.what)) &&
+        (!byKey.has(each.key) ||
+          (each.kind === "crash" && byKey.get(each.key)?.what !== each.what)) &&
         byKey.set(each.key, each),
     );
     const all = fresh
@@ -152,7 +153,9 @@ export function useHistory(range: Range, filter: EntryFilter, most = ENTRIES_MAX
             ...["process", "crash", ""].map(
               (limited) =>
                 historyEntries
-                  .filter(({ kind }) => (kind === "process" || kind === "crash" ? kind : "") === limited)
+                  .filter(
+                    ({ kind }) => (kind === "process" || kind === "crash" ? kind : "") === limited,
+                  )
                   .at(-HISTORY_ENTRIES_MAX)?.dateMs ?? 0,
             ),
           );

@@ -4,7 +4,18 @@ import { type Entry, entryOfGap, entryOfHistory, entryTest, readNewest } from ".
 import { dateText, worstHealth } from "./format";
 
 const historyEntry = (date_ms: number, why = "") =>
-  entryOfHistory({ date_ms, kind: "plan", code: "", who: "", what: "", why, failure: false });
+  entryOfHistory({
+    date_ms,
+    kind: "plan",
+    code: "",
+    who: "",
+    what: "",
+    why,
+    failure: false,
+    address: "",
+    count: 1,
+    first_ms: date_ms,
+  });
 
 test.each([
   ["a quiet cluster", (n: number) => n * 100_000, 70],
