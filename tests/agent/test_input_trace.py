@@ -114,7 +114,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "expected": False,
                 "pid": 0,
                 "exit": {"code": None, "signal": 9, "run_time_ms": None, "spawn_error": ""},
-                "cause": "",
+                "cause": ["", "", "", ""],
                 "restarts": 0,
                 "again": False,
                 "number": 5,

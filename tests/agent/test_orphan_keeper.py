@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import pickle
 import pwd
 import signal
 import subprocess
@@ -94,8 +95,9 @@ class Orphans:
     def keep(self, is_ours: bool = True) -> OrphanKeeper:
         """Write a PID table as a dead supervisord would leave it, and start a keeper."""
         code = f"""
-from supvisors.runtime.pid_table import PidEntry, PidTableFile
-entries = ({"".join(f"{entry!r}, " for entry in self.entries)})
+from supvisors.runtime.pid_table import PidTableFile
+import pickle
+entries = pickle.loads({pickle.dumps(tuple(self.entries))!r})
 PidTableFile({str(self.pid_table)!r}, entries).rewrite()
 """
         writer = subprocess.Popen([sys.executable, "-c", code])

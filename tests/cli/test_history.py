@@ -21,6 +21,7 @@ LOST: Any = {
     "code": "host_state_changed",
     "what": "RUNNING → SILENT",
     "why": "no beat",
+    "count": 1,
 }
 
 
@@ -60,6 +61,11 @@ def test_since_is_sent_to_the_agent_in_seconds(
         history(since=since, conf=conf)
     assert stub.asked == [("get_history", seconds)]
     assert capsys.readouterr().out == f"no history entries found (--since {since})\n"
+
+
+def test_line_of_a_crash_loop_has_the_time_of_its_first_crash() -> None:
+    loop = {"what": "crashed 3 times on beta", "count": 3, "first_ms": READ["date_ms"] - 60_000}
+    assert "crashed 3 times on beta since 2026-01-31 13:59:00" in line(READ | loop)
 
 
 def test_history_entries_are_interleaved_with_events_by_time(tmp_path: Path) -> None:

@@ -36,6 +36,7 @@ def plan(active: str, *waiting: str) -> dict[str, Any]:
         "active": [active],
         "waiting": list(waiting),
         "why": "",
+        "waits": [],
     }
 
 
@@ -89,7 +90,7 @@ def test_progress_prints_one_line_per_change(tmp_path: Path) -> None:
 
 def test_progress_names_the_check_that_a_start_waits_for(tmp_path: Path) -> None:
     check = "web:db waits for its readiness check tcp 127.0.0.1:5432"
-    waiting = [plan("web:db") | {"why": f"an operator started web; {check}"}]
+    waiting = [plan("web:db") | {"why": f"an operator started web; {check}", "waits": [check]}]
     assert f"starting web:db; {check}\n" in shown(Slow(*[waiting] * 3), tmp_path)
 
 

@@ -58,6 +58,7 @@ WHY: dict[str, Any] = {
             "from": "",
             "to": "STOPPED",
             "why": "",
+            "details": "",
         },
         {
             "date_ms": float(NOW_MS + 7),
@@ -65,6 +66,7 @@ WHY: dict[str, Any] = {
             "from": "STOPPED",
             "to": "STARTING",
             "why": "rule of web, rank 1",
+            "details": "",
         },
     ],
 }
@@ -152,8 +154,20 @@ def test_why_shows_the_state_and_hint_of_each_replica(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     slots = [
-        {"replica": "alpha", "state": "stopped_by_operator", "why": "by hand", "hint": "start it"},
-        {"replica": "beta", "state": "unschedulable", "why": "no address fits", "hint": ""},
+        {
+            "replica": "alpha",
+            "state": "stopped_by_operator",
+            "why": "by hand",
+            "details": "",
+            "hint": "start it",
+        },
+        {
+            "replica": "beta",
+            "state": "unschedulable",
+            "why": "no address fits",
+            "details": "",
+            "hint": "",
+        },
     ]
     with serving(Stub(why={**WHY, "slots": slots}), tmp_path) as conf:
         why("web:db", conf=conf)

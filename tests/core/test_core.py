@@ -30,6 +30,7 @@ from supvisors.domain.model import (
     SupvisorsState,
     SupvisorsStatus,
 )
+from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.core.taps import Tap, as_received, bodies, notes, started, tap
 
 S = ProcessState
@@ -188,7 +189,11 @@ def test_unexpected_exit_is_published_and_logged_with_its_details() -> None:
         )
     ]
     assert core.view().infos == (
-        ProcessOnAddress("alpha", ProcessInfo("shop", "web", S.EXITED, False, 0, 0, crash)),
+        ProcessOnAddress(
+            "alpha",
+            ProcessInfo("shop", "web", S.EXITED, False, 0, 0, crash),
+            cause=ProcessCause(CauseCode.CRASH, "it exited with exit code 3"),
+        ),
     )
 
 

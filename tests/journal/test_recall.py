@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.domain.runs import ProcessCause
 from supvisors.core.protocol.messages import EventHistory, HistoryQuery, PublishedEvent
 from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessState
+from supvisors.domain.runs import ProcessCause
 from supvisors.journal import recall
 from supvisors.wire import encode
 from supvisors.wire.dialect2 import encode_record
@@ -36,7 +36,9 @@ class Memory:
         event = body(address)
         source = (address, boot, number)
         if self.harness is None:
-            self._ring.add(Publish(event, source, ProcessFacts.of(ENDED, 2, ProcessCause(text=reason))))
+            self._ring.add(
+                Publish(event, source, ProcessFacts.of(ENDED, 2, ProcessCause(text=reason)))
+            )
             return
         facts = ProcessFacts(3, None, 1500, "", 2, reason)
         data = encode(event)[1]

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import pickle
 import signal
 import subprocess
 import sys
@@ -13,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.domain.runs import CauseCode, ProcessCause
 from supvisors.runtime import pid_table
 from supvisors.runtime.pid_table import (
     PidEntry,
@@ -51,10 +54,11 @@ def write_and_exit(path: Path, *entries: PidEntry, more: str = "") -> None:
     """Write the table from a process that then exits, like a supervisord that was killed."""
     code = f"""
     from pathlib import Path
-    from supvisors.runtime.pid_table import PidEntry, PidTableFile
+    from supvisors.runtime.pid_table import PidTableFile
+    import pickle
     table = PidTableFile({str(path)!r})
     table.rewrite()
-    for entry in [{", ".join(map(repr, entries))}]:
+    for entry in pickle.loads({pickle.dumps(entries)!r}):
         table.add(entry)
     {more or "pass"}
     """
@@ -82,6 +86,26 @@ def test_no_survivors_while_the_writer_is_alive(tmp_path: Path, begin: Begin) ->
     ours.close()
     os.unlink(ours.path)
     assert survivors(ours.path) == ()
+
+
+@pytest.mark.parametrize(
+    ("stopping", "cause"),
+    [
+        ("", ProcessCause()),
+        ("a command", ProcessCause(text="a command")),
+        (["operator", "a drain", "", ""], ProcessCause(CauseCode.OPERATOR, "a drain")),
+    ],
+)
+def test_entry_of_version_2_is_read_with_the_cause_of_its_stop(
+    tmp_path: Path, stopping: object, cause: ProcessCause
+) -> None:
+    path = tmp_path / "table"
+    write_and_exit(path)
+    old = {"group": "g", "name": "n", "pid": os.getpid(), "started": start_time(os.getpid())}
+    with path.open("a") as file:
+        print(json.dumps(old | {"stopping": stopping}), file=file)
+    (found,) = survivors(str(path))
+    assert (found.stopping, found.cause) == (bool(stopping), cause)
 
 
 def test_reused_pid_is_not_a_survivor(tmp_path: Path, begin: Begin) -> None:

@@ -45,6 +45,11 @@ def by_id(notices: Iterable[Notice]) -> dict[str, Notice]:
     return found
 
 
+def with_details(text: str, details: str) -> str:
+    """Return a text for the terminal, followed by the names of a request or an option, if any."""
+    return f"{text} [details: {details}]" if details else text
+
+
 def as_hint(sentence: str) -> str:
     """Return a sentence in the form that follows "Hint:"."""
     return sentence[:1].lower() + sentence[1:]

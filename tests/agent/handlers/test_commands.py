@@ -153,6 +153,7 @@ def test_status_lists_plans_and_only_restrictive_intents() -> None:
         {
             "plan_id": "p1",
             "cause": "",
+            "waits": [],
             "address": "",
             "verb": "start",
             "application_name": "web",

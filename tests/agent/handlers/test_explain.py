@@ -26,7 +26,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     Transition,
 )
-from supvisors.domain.runs import ProcessCause
+from supvisors.domain.runs import CauseCode, ProcessCause
 from supvisors.rules.checks import CHECK_ELEMENTS
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS
 from tests.agent.handlers.contexts import ALPHA, BETA, VIEW, WEB_1, context_for
@@ -155,9 +155,9 @@ INFOS = (
             expected=False,
             event_ns=1_769_860_800_123 * MS,
             exit=ExitFacts(code=3, run_time_ms=1200),
-            last_cause=ProcessCause(text="rule: rank 2"),
             restarts=4,
         ),
+        cause=ProcessCause(CauseCode.OPERATOR, "rule: rank 2", "request 3", "gamma"),
     ),
     ProcessOnAddress("beta", ProcessInfo("web", "web_1", ProcessState.RUNNING, pid=77)),
 )
@@ -181,6 +181,9 @@ def test_get_process_facts_returns_one_entry_per_host() -> None:
         "spawn_error": "",
         "restarts": 4,
         "cause": "rule: rank 2",
+        "cause_code": "operator",
+        "cause_details": "request 3",
+        "previous_address": "gamma",
         "decided": "",
         "health": "NONE",
         "health_reason": "",
@@ -192,7 +195,9 @@ def test_get_process_facts_returns_one_entry_per_host() -> None:
 def test_process_facts_include_host_loss_decision_and_intent() -> None:
     """The timestamp of a loss must not come from the lost host's clock."""
     lost = LostHostState(ProcessState.FATAL, 9 * MS, 7 * MS, "host beta stopped responding")
-    infos = (replace(INFOS[2], lost=lost, decided="no address fits"),)
+    infos = (
+        replace(INFOS[2], lost=lost, decided="no address fits", cause=ProcessCause(text=lost.why)),
+    )
     view = replace(VIEW, intents=(Intent("process", "web:web_1", "disabled", 5, "beta"),))
     (fact,) = listed(perform(context_for(view, infos=infos), "get_process_facts", ["web:web_1"]))
     assert (fact["event_time_ms"], fact["cause"]) == (7, "host beta stopped responding")
@@ -239,6 +244,7 @@ def test_why_returns_rules_intent_slots_and_transitions() -> None:
                 "state": "failed",
                 "reason": "crashed",
                 "why": "it crashed",
+                "details": "",
                 "hint": "start it",
             }
         ],
@@ -248,8 +254,22 @@ def test_why_returns_rules_intent_slots_and_transitions() -> None:
         ],
         "restarts": 2,
         "transitions": [
-            {"date_ms": 5, "address": "alpha", "from": "", "to": "STARTING", "why": "rank 1"},
-            {"date_ms": 7, "address": "alpha", "from": "STARTING", "to": "RUNNING", "why": ""},
+            {
+                "date_ms": 5,
+                "address": "alpha",
+                "from": "",
+                "to": "STARTING",
+                "why": "rank 1",
+                "details": "",
+            },
+            {
+                "date_ms": 7,
+                "address": "alpha",
+                "from": "STARTING",
+                "to": "RUNNING",
+                "why": "",
+                "details": "",
+            },
         ],
     }
 

@@ -124,8 +124,7 @@ def test_warns_when_a_program_runs_although_it_is_recorded_as_stopped() -> None:
     it.seconds(1)
     (warning,) = warnings(it)
     assert warning.startswith(
-        "still running although recorded as stopped (an operator stopped shop:web "
-        "[details: stop_process request alpha#1]): "
+        "still running although recorded as stopped (an operator stopped shop:web): "
         "shop:web on alpha. Hint: "
     )
     it.execute_all()

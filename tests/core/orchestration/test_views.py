@@ -134,9 +134,9 @@ def test_unschedulable_program_is_fatal_until_it_starts() -> None:
     assert it.status(DB).state is S.FATAL
     assert "beta is drained" in it.why(DB).decided
     assert it.why(WEB).decided == (
-        "it waits for shop:db, which is FATAL. Not started because that program is required "
-        "[details: starting_failure_strategy is ABORT (the default)]"
+        "it waits for shop:db, which is FATAL. Not started because that program is required"
     )
+    assert it.why(WEB).slots[0].details == "starting_failure_strategy is ABORT (the default)"
     it.forget()
     it.set_intent("auto", "beta")
     it.execute_all()
@@ -184,10 +184,10 @@ def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
     )
     it.execute_all()
     assert it.core.view().plans == ()
-    logged = f"{why} [details: start_application request alpha#1]"
+    logged = why, "start_application request alpha#1"
     assert plan_notes(it) == [
-        ("plan_began", "shop", "start", logged),
-        ("plan_ended", "shop", "start", logged),
+        ("plan_began", "shop", "start", *logged),
+        ("plan_ended", "shop", "start", *logged),
     ]
 
 
@@ -208,8 +208,9 @@ def test_overridden_plan_is_logged_with_the_later_command() -> None:
         "plan_overridden",
         "shop",
         "start",
-        "an operator started shop [details: start_application request alpha#1]",
-        "an operator stopped shop [details: stop_application request alpha#2]",
+        "an operator started shop",
+        "start_application request alpha#1",
+        "an operator stopped shop",
     )
 
 
@@ -219,9 +220,7 @@ def test_stop_that_arrives_after_a_later_start_is_logged() -> None:
     stop = Cause(5, CauseKind.STOP_APPLICATION, "beta#9", subject="shop")
     it.handle_input(it.peers["beta"].got(DesiredState("shop", stop=stop)))
     (note,) = (each for each in of(LogEntry, it.outputs) if each.code == "command_overridden")
-    assert dict(note.facts)["command"] == (
-        "an operator stopped shop [details: stop_application request beta#9]"
-    )
+    assert dict(note.facts)["command"] == "an operator stopped shop"
 
 
 def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:

@@ -27,6 +27,7 @@ from supvisors.cli.show.tables import (
     print_table,
     state_text,
 )
+from supvisors.domain.notice import with_details
 
 _LABEL_WIDTH: Final = len("restarts")
 #: The description of each intent (desired state) of a process.
@@ -127,7 +128,7 @@ def show_why(console: Console, found: WhyBody, facts: Sequence[FactsBody]) -> No
                 change["address"],
                 Text(change["from"], QUIET),
                 Text(change["to"], STYLES.get(change["to"], "")),
-                _with_details(change["why"], change["details"]),
+                with_details(change["why"], change["details"]),
             )
             for change in found["transitions"]
         ),
@@ -147,7 +148,7 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
         yield "decided", found["decided"]
     for slot in found["slots"]:
         prefix = f"{slot['replica']}: " if slot["replica"] else ""
-        why = _with_details(slot["why"], slot["details"])
+        why = with_details(slot["why"], slot["details"])
         yield "state", f"{prefix}{slot['state'].replace('_', ' ')}: {why}"
         if slot["hint"]:
             yield "hint", slot["hint"]
@@ -160,10 +161,6 @@ def why_lines(found: WhyBody) -> Iterator[tuple[str, str]]:
         else "none: its group is not in the rules file"
     )
     yield "rule", managed
-
-
-def _with_details(why: str, details: str) -> str:
-    return f"{why} [details: {details}]" if details else why
 
 
 def _state_with_health(facts: FactsBody) -> Text:

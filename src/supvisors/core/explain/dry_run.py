@@ -44,6 +44,7 @@ from supvisors.domain.model import (
     HealthState,
     namespec,
 )
+from supvisors.domain.notice import with_details
 from supvisors.domain.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 #: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
@@ -323,6 +324,7 @@ class _Simulation:
             has_failed = status.state in FAILURES or status.reason in _OBSTACLES
             if is_affected(status) and (has_failed or status.state in IN_PROGRESS):
                 text = f"{outcome.slot.namespec}: {explain.explain(self._cluster, outcome)}"
+                text = with_details(text, explain.status_details(outcome))
                 if status.reason is Reason.HOST_LOST:
                     notes.append(text)
                 else:

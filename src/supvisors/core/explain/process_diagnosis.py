@@ -48,7 +48,7 @@ from supvisors.domain.model import (
     ProcessInfo,
     ProcessState,
 )
-from supvisors.domain.notice import Notice
+from supvisors.domain.notice import Notice, with_details
 from supvisors.domain.patterns import OWN_GROUPS
 from supvisors.domain.runs import ProgramKind
 
@@ -267,9 +267,8 @@ class ProcessDiagnosis:
             warning = _keeps_failing(retried[0].slot)
         elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
-            warning = Notice(
-                "process_down", f"{name} is {self._state(process)}: {reason}", found[1]
-            )
+            why = with_details(reason, explain.status_details(outcomes[0]) if outcomes else "")
+            warning = Notice("process_down", f"{name} is {self._state(process)}: {why}", found[1])
         elif is_running and held is None and any(map(self._has_quit, outcomes)):
             reason = _QUIT
             warning = Notice(

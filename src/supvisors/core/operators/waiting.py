@@ -23,6 +23,7 @@ from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, Key,
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState, HealthState
+from supvisors.domain.notice import with_details
 
 #: How long an operator is kept waiting, and how long if there is no master all that time.
 LIMIT_S: Final = 600.0
@@ -315,6 +316,8 @@ class WaitingRequests:
         is_dependent = status.reason is Reason.REQUIREMENT
         entry = self._reconciler.requirements.describe(status.subject) if is_dependent else ""
         text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome, entry)}"
+        subject = self._processes.find(status.subject)
+        text = with_details(text, explain.status_details(outcome, subject))
         # A blocked slot needs no hint, because the program that blocks it is listed too.
         has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
         hint = explain.hint(self._slots.cluster(may_act=False), outcome, self._processes.info_at)

@@ -789,7 +789,7 @@ def _host(outcome: Outcome) -> str:
     return run.address if run is not None else outcome.slot.replica
 
 
-def status_details(outcome: Outcome, subject: Process | None) -> str:
+def status_details(outcome: Outcome, subject: Process | None = None) -> str:
     """Return the option or strategy behind a program's status, or ''.
 
     Args:

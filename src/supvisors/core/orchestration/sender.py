@@ -124,7 +124,7 @@ class CommandSender:
         if failed and host and host in failed.infos and not failed.is_alive_at(host):
             code = failed.cause_at(host).code
             if code in HOST_CODES or (code is CauseCode.UNHEALTHY and cause.subject == namespec):
-                found = found._replace(code=code)
+                found = ProcessCause(code, found.text, found.details)
         return found._replace(previous_address=run.previous_address) if is_start else found
 
 
