@@ -71,8 +71,10 @@ from supvisors.domain.model import (
 from supvisors.domain.runs import (
     CONCLUDED_PHASES,
     SELF_FENCE_MAX_S,
+    CauseCode,
     Origin,
     Phase,
+    ProcessCause,
     ProgramReport,
     Run,
     RunCommand,
@@ -111,6 +113,9 @@ def _consistent(reported: Reported) -> Reported:
 _exits = st.none() | st.builds(
     ExitFacts, st.none() | _codes, st.none() | _codes, st.none() | _published, _texts
 )
+_process_causes = st.builds(
+    ProcessCause, st.sampled_from(CauseCode), _texts, _texts, st.just("") | _words
+)
 _timings = st.builds(Timing, _counts, _counts, _counts)
 _processes = _few(
     st.builds(
@@ -122,7 +127,7 @@ _processes = _few(
         _codes,
         _counts,
         _exits,
-        _texts,
+        _process_causes,
         _published,
         st.booleans(),
         _timings,
@@ -157,7 +162,7 @@ _changes = st.builds(
     st.booleans(),
     _codes,
     _exits,
-    _texts,
+    _process_causes,
     _published,
     st.booleans(),
     _published,
@@ -251,7 +256,7 @@ def _call(action: RpcAction) -> st.SearchStrategy[Call]:
         _words,
         _counts,
         _counts,
-        _texts,
+        _process_causes,
         _requests if action == "request" else st.none(),
         _few(_desired),
         _commands if action == "cancel" else st.none() | _commands if has_run else st.none(),

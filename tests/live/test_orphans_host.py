@@ -216,7 +216,7 @@ def test_orphan_that_exited_before_adoption_is_autostarted(host: LiveHost, probe
     wait_for(lambda: not alive(pid), "it ends")
     host.start()
     reported = probe.inputs.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
-    assert reported["last_cause"] == BY_AUTOSTART
+    assert reported["cause"] == BY_AUTOSTART
     assert copies(host) == [reported["pid"]]
 
 

@@ -389,8 +389,8 @@ def failure_code(outcome: Outcome) -> CauseCode:
         return CauseCode.SELF_FENCE if is_fenced else CauseCode.HOST_LOST
     if status.reason is Reason.HOST_SHUT_DOWN:
         return CauseCode.SHUTDOWN
-    code = _CODES.get(status.cause.kind) if status.reason is Reason.NO_HOST_FITS else None
-    return code if code in HOST_CODES else CauseCode.CRASH
+    found = _CODES.get(status.cause.kind) if status.reason is Reason.NO_HOST_FITS else None
+    return found if found in HOST_CODES else CauseCode.CRASH
 
 
 def _details(cause: Cause) -> str:
