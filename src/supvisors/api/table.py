@@ -254,7 +254,7 @@ _ROWS: Final = (
                 "Return the master, start/stop plans, operator requests, conflicts and warnings.",
                 (), results.SummaryBody),
     CommandSpec("get_history", _WATCH, "GET /cluster/history",
-                "Return the history of host states, elections, starts, stops, commands and crashes.",
+                "Return the history of hosts, elections, starts, stops, commands and crashes.",
                 (_SECONDS,), list[results.HistoryEntryBody],
                 details="The oldest entry comes first."),
     CommandSpec("get_availability", _WATCH, "GET /applications/{name}/availability",

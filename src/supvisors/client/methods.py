@@ -59,7 +59,7 @@ class CommandMethods:
         return cast("results.SummaryBody", self._call("get_summary"))
 
     def get_history(self, seconds: int) -> list[results.HistoryEntryBody]:
-        """Return the history of host states, elections, starts, stops, commands and crashes."""
+        """Return the history of hosts, elections, starts, stops, commands and crashes."""
         return cast("list[results.HistoryEntryBody]", self._call("get_history", seconds))
 
     def get_availability(self, name: str) -> results.AvailabilityBody:
