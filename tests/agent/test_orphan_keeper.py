@@ -82,7 +82,7 @@ class Orphans:
                 name,
                 state,
                 pid=pid,
-                last_cause=ProcessCause(text="a test"),
+                why=ProcessCause(text="a test"),
                 again=again,
                 timing=timing,
             )

@@ -207,7 +207,7 @@ def test_snapshot_is_rewound_to_the_process_list_before_the_replayed_records(
         RUNNING_INFO,
         state=ProcessState.STARTING,
         exit=None,
-        last_cause=ProcessCause(text="a wish"),
+        why=ProcessCause(text="a wish"),
         restarts=1,
         again=True,
     )

@@ -109,7 +109,7 @@ class Tap:
         name = info.namespec
         if info.state in AWAKE and not runs.is_active(name):
             runs.gone(name)
-            if info.last_cause != BY_COMMAND or runs.start_manually(name) is not None:
+            if info.why != BY_COMMAND or runs.start_manually(name) is not None:
                 runs.adopt(name)
         match info.state:
             case ProcessState.STARTING:

@@ -80,8 +80,9 @@ def recorded(found: bytes) -> tuple[list[dict[str, Any]], int]:
 
 def _with_cause(found: dict[str, Any]) -> dict[str, Any]:
     """Convert the array of a cause, so that tests can compare it with a constant."""
-    for key in found.keys() & {"cause", "last_cause"}:
-        found[key] = cause_from_json(found[key])
+    for key in found.keys() & {"cause", "why"}:
+        if isinstance(found[key], list):
+            found[key] = cause_from_json(found[key])
     return found
 
 
@@ -101,7 +102,7 @@ def replayed(lines: Iterable[dict[str, Any]]) -> dict[str, dict[str, Any]]:
                 leave(line["group"])
             case "ProcessChanged":
                 process = processes[f"{line['group']}:{line['name']}"]
-                process.update({k: line[k] for k in CHANGED}, last_cause=line["cause"])
+                process.update({k: line[k] for k in CHANGED}, why=line["cause"])
         for process in line.get("processes", []):
             processes[f"{process['group']}:{process['name']}"] = dict(process)
     return processes

@@ -185,7 +185,7 @@ def test_reload_and_shutdown_are_reported_as_stop_causes(
         host.wait_ended()
         return
     reset = probe.inputs.wait("GroupsReset")
-    assert {process["last_cause"] for process in reset["processes"]} == {BY_NOTHING}
+    assert {process["why"] for process in reset["processes"]} == {BY_NOTHING}
     host.wait_ready()
 
 
@@ -201,7 +201,7 @@ def test_process_snapshot_includes_cause_restart_count_and_timing(
     again = probe.inputs.wait("ProcessListLoaded", 2)
     timing = {"startsecs": 0, "startretries": 7, "stopwaitsecs": 11, "priority": 999}
     assert _process(again)["timing"] == timing
-    assert (_process(again)["last_cause"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
+    assert (_process(again)["why"], _process(again)["restarts"]) == (BY_AUTORESTART, 1)
 
 
 def _process(loaded: dict[str, Any]) -> dict[str, Any]:

@@ -79,7 +79,7 @@ def test_running_orphan_is_adopted_and_not_started_again(
     assert copies(host) == [sleeper]
     loaded = probe.inputs.wait("ProcessListLoaded", 2)
     (reported,) = [p for p in loaded["processes"] if p["name"] == "sleeper"]
-    assert (reported["state"], reported["pid"], reported["last_cause"]) == (
+    assert (reported["state"], reported["pid"], reported["why"]) == (
         RUNNING,
         sleeper,
         BY_AUTOSTART._replace(text="supervisord: it outlived the supervisord that started it"),

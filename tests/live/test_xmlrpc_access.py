@@ -150,5 +150,5 @@ def test_cross_site_browser_requests_cannot_control_the_cluster(
         reported = probe.inputs.wait(
             "ProcessChanged", count, name="sleeper", state=ProcessState.STOPPED
         )
-        assert (count, reported["cause"]) == (count, cause.text)
+        assert (count, reported["cause"]) == (count, cause)
         probe.host.rpc().supervisor.startProcess("sleeper")

@@ -32,7 +32,7 @@ _PROCESS = ProcessInfo(
     "",
     ProcessState.RUNNING,
     event_ns=1_700_000_000 * 10**9,
-    last_cause=BY_AUTORESTART,
+    why=BY_AUTORESTART,
     restarts=1,
     timing=Timing(5, 5, 30),
     program="background_worker",

@@ -404,7 +404,7 @@ class OrphanKeeper:
             expected,
             pid,
             exit_facts,
-            cause or before.last_cause,
+            cause or before.why,
             before.restarts,
             number=self._number,
             report=self._runs.take_change(name),

@@ -477,7 +477,7 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
             check_range(process.index or 0)
             check_process_names("a group or process name", process.group, process.name)
             check_texts(process.program)
-            _check_cause(process.last_cause)
+            _check_cause(process.why)
             _check_expected(process.state, process.expected)
             _check_exit(process.exit)
         except InvalidValueError as error:

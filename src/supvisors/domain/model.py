@@ -232,7 +232,7 @@ class ProcessInfo:
         pid: the process ID, or 0 if there is none.
         event_ns: the POSIX time of its last event, or 0 if there has been none.
         exit: how its last run ended; None if it has not exited since supervisord started.
-        last_cause: why it was last started or stopped. An exit does not change it.
+        why: the cause of its last start or stop. An exit does not change it; see `cause`.
         restarts: the number of automatic restarts since it was last started in another way.
         again: it is EXITED, and Supervisor is about to restart it automatically.
         timing: its configured timing options.
@@ -248,7 +248,7 @@ class ProcessInfo:
     pid: int = 0
     event_ns: int = 0
     exit: ExitFacts | None = None
-    last_cause: ProcessCause = BY_NOTHING
+    why: ProcessCause = BY_NOTHING
     restarts: int = 0
     again: bool = False
     timing: Timing = DEFAULT_TIMING
@@ -264,7 +264,7 @@ class ProcessInfo:
     def cause(self, rule: ProcessRule) -> ProcessCause:
         """Return the cause of its state: its own exit, or else its last start or stop."""
         if self.state not in _ENDED_STATES:
-            return self.last_cause
+            return self.why
         is_start = self.state is not ProcessState.EXITED
         ended = self.exit or _NO_EXIT
         if ended.signal is not None:

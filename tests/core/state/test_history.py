@@ -15,7 +15,7 @@ ALPHA = Address("alpha", 0)
 
 
 def info(state: S, *, cause: str = "plan", **fields: object) -> ProcessInfo:
-    return ProcessInfo("shop", "web", state, last_cause=ProcessCause(text=cause), **fields)  # type: ignore[arg-type]
+    return ProcessInfo("shop", "web", state, why=ProcessCause(text=cause), **fields)  # type: ignore[arg-type]
 
 
 def lived(*infos: ProcessInfo) -> Process:

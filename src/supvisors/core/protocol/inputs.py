@@ -133,7 +133,7 @@ class ProcessChanged:
     Attributes:
         wall_ns: the time of the event by the clock of the address, in POSIX ns.
         exit: how the process exited, if this event is an exit.
-        cause, restarts, again: `last_cause` and the others of `ProcessInfo`, after the change.
+        cause, restarts, again: `why` and the others of `ProcessInfo`, after the change.
         number: the number by which clients identify the event. It counts only the process events of
             this boot, from 1 and without gaps.
         report: the program's report, if it has changed.

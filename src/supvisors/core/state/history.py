@@ -1,7 +1,7 @@
 """Records the last `TRANSITIONS_MAX` state changes of each process, oldest first.
 
 Each change has a readable cause, which is built from the data that supervisord reports: who started
-or stopped the process (`ProcessInfo.last_cause`) and how it exited (`ExitFacts`).
+or stopped the process (`ProcessInfo.why`) and how it exited (`ExitFacts`).
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def why(info: ProcessInfo) -> str:
         return f"it ended too early: {describe_exit(info.exit)}; Supervisor tries again"
     if info.state is ProcessState.FATAL:
         return f"Supervisor gave up: {describe_exit(info.exit)}"
-    return info.last_cause.text
+    return info.why.text
 
 
 def describe_exit(facts: ExitFacts | None) -> str:

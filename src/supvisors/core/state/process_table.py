@@ -409,10 +409,10 @@ class ProcessTable:
 
 def _normalised(info: ProcessInfo) -> ProcessInfo:
     """Return a process's state without a stale PID, sharing common values to save memory."""
-    group, cause, timing = _shared(info.group, info.last_cause, info.timing)
+    group, cause, timing = _shared(info.group, info.why, info.timing)
     program = info.name if info.program == info.name else info.program
     pid = info.pid if info.state in SPAWNED_STATES else 0
-    return replace(info, group=group, pid=pid, last_cause=cause, timing=timing, program=program)
+    return replace(info, group=group, pid=pid, why=cause, timing=timing, program=program)
 
 
 @lru_cache(maxsize=256)
