@@ -124,8 +124,7 @@ def test_warns_when_a_program_runs_although_it_is_recorded_as_stopped() -> None:
     it.seconds(1)
     (warning,) = warnings(it)
     assert warning.startswith(
-        "still running although recorded as stopped (an operator stopped shop:web "
-        "[details: stop_process request alpha#1]): "
+        "still running although recorded as stopped (an operator stopped shop:web): "
         "shop:web on alpha. Hint: "
     )
     it.execute_all()
@@ -185,7 +184,8 @@ def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
     it.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     assert warnings(it) == [
         "shop:web is not running on beta, although its rule requires a copy there: it was stopped "
-        f"on beta ({BY_COMMAND.text}). Hint: to start it, run 'supvisors start shop:web --address beta'"
+        f"on beta ({BY_COMMAND.text}). "
+        "Hint: to start it, run 'supvisors start shop:web --address beta'"
     ]
     it.set_intent("drained", "beta")
     assert warnings(it) == []
