@@ -58,13 +58,16 @@ def test_crash_loop_stays_one_entry_across_agent_restarts(tmp_path: Path) -> Non
     harness.close()
 
 
-@pytest.mark.parametrize(("run_time_ms", "counts"), [(2000, [2]), (LOOP_GAP_MS, [1, 1])])
+@pytest.mark.parametrize(
+    ("hours", "run_time_ms", "counts"),
+    [(1, 2000, [2]), (1, LOOP_GAP_MS, [1, 1]), (48, 2000, [1, 1])],
+)
 def test_crash_after_a_pause_begins_a_new_entry_only_if_the_program_had_worked(
-    monkeypatch: pytest.MonkeyPatch, run_time_ms: int, counts: list[int]
+    monkeypatch: pytest.MonkeyPatch, hours: int, run_time_ms: int, counts: list[int]
 ) -> None:
     history = SystemHistory(None)
     history.add_crash(ended())
-    later_ms = time.time_ns() // 1_000_000 + LOOP_GAP_MS + 1
+    later_ms = time.time_ns() // 1_000_000 + hours * 3_600_000 + 1
     monkeypatch.setattr(time, "time_ns", lambda: later_ms * 1_000_000)
     history.add_crash(ended(run_time_ms=run_time_ms))
     assert [each.crashes for each in history.since(0)] == counts

@@ -25,9 +25,10 @@ LENGTH_MAX: Final = 2_000
 #: does when a program that keeps failing restarts its application.
 REPEATS_MAX: Final = 5
 REPEAT_GAP_MS: Final = 15 * 60_000
-#: A crash belongs to the same loop as the previous one if it follows within this time. So does one
-#: after a run of less than `STABLE_S`, however long the master has paused before that run.
+#: A crash belongs to the same loop as the previous one if it follows within this time.
 LOOP_GAP_MS: Final = 3_600_000
+#: The same after a run of less than `STABLE_S`, before which the master may pause for a day.
+PAUSED_LOOP_GAP_MS: Final = 48 * 3_600_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,8 +175,9 @@ class SystemHistory:
         name = namespec(event.group, event.name)
         last = self._entries.last_crashes.get((name, event.address))
         was_brief = (facts.run_time_ms or 0) < STABLE_S * 1000
+        gap_ms = PAUSED_LOOP_GAP_MS if was_brief else LOOP_GAP_MS
         loop = 1, now_ms
-        if last is not None and (was_brief or now_ms < last.t_ms + LOOP_GAP_MS):
+        if last is not None and now_ms < last.t_ms + gap_ms:
             loop = last.crashes + 1, last.first_ms
         why = facts.reason[:LENGTH_MAX]
         self._append(HistoryEntry.of_crashes(now_ms, name, why, event.address, *loop))

@@ -133,6 +133,12 @@ def test_exit_has_its_own_cause(
     assert (event.cause, event.reason) == (cause, reason)
 
 
+def test_normal_exit_of_a_worker_that_supervisor_restarts_is_no_crash() -> None:
+    cluster = started(web=replace(SERVICE, has_failover=True))
+    cluster.report_states(WEB, "beta", S.EXITED, again=True, exit_facts=ExitFacts(code=0))
+    assert events(cluster)[-1] == ("beta", "EXITED", "completed", "")
+
+
 def test_restart_by_the_master_after_a_crash_is_a_recovery() -> None:
     it = started(web=SERVICE)
     it.report_states(WEB, "beta", S.EXITED, expected=False)

@@ -137,14 +137,16 @@ def reload_and_wait(
                 if agent_state == ProcessStates.FATAL:
                     problem = "supervisord was reloaded, but the agent cannot start"
                     raise CommandError(f"{problem}: {error}") from error
+                progress = "its agent does not respond yet"
                 reason = str(error)
             else:
                 state = status["supvisors"]["statename"]
                 if state in ("OPERATION", "CONCILIATION") and is_ready(status):
                     return status
+                titles = (problem["title"] for problem in status["problems"])
+                progress = "; ".join([f"its state is {state}", *titles])
                 reason = "; ".join([f"its state is {state}", *status["warnings"]])
-            # The hints are for faults, and belong only in the error below.
-            show([f"waiting for Supvisors ({reason.partition('. Hint: ')[0]})"])
+            show([f"waiting for Supvisors ({progress})"])
             if time.monotonic() > deadline_s:
                 raise CommandError(
                     f"supervisord was reloaded, but Supvisors is not ready after "
