@@ -14,7 +14,20 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from supvisors.client import Cluster, Event, EventStream, Gap, Missed, Status, Vanished, connect
+from supvisors.client import (
+    Cluster,
+    Current,
+    Event,
+    EventStream,
+    Gap,
+    Lost,
+    Missed,
+    Stale,
+    Status,
+    StreamEvent,
+    Vanished,
+    connect,
+)
 from supvisors.wire import body_as_dict, header_of
 
 
@@ -30,7 +43,7 @@ def print_state(cluster: Cluster) -> None:
         print_line({"header": header_of(body), "body": body_as_dict(body)})
 
 
-def print_item(item: Status | Event | Vanished | Gap | Missed) -> None:
+def print_item(item: StreamEvent) -> None:
     """Print an item of the stream in the same format as the Java and C++ examples."""
     match item:
         case Status(body, facts, t):
@@ -39,6 +52,11 @@ def print_item(item: Status | Event | Vanished | Gap | Missed) -> None:
         case Event(body, source, facts, t):
             known = {"facts": facts and asdict(facts), "t": t}
             print_line({"event": body_as_dict(body), "id": source, **known})
+        case Lost(body, source, facts, t):
+            known = {"facts": facts and asdict(facts), "t": t}
+            print_line({"lost": body_as_dict(body), "id": source, **known})
+        case Stale() | Current():
+            print_line({item.header: True})
         case Vanished(application, process):
             print_line({"removed": {"application": application, "process": process}})
         case Gap(header, first, last):
@@ -64,7 +82,7 @@ async def follow(port: int, file: Path | None) -> None:
         save_cursor(stream, file)
         async for item in stream:
             print_item(item)
-            if isinstance(item, Event | Gap | Missed):
+            if isinstance(item, Event | Lost | Gap | Missed):
                 save_cursor(stream, file)
 
 

@@ -7,7 +7,10 @@ cmake_minimum_required(VERSION 3.16)
 # CMake accepts only numbers, so this version lacks a suffix such as ".dev0".
 project(supvisors VERSION 3.0.0 LANGUAGES CXX)
 
-option(SUPVISORS_EXAMPLES "Build the examples" ON)
+# A project that includes this one with add_subdirectory gets only the library.
+string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}" is_top_level)
+
+option(SUPVISORS_EXAMPLES "Build the examples" ${is_top_level})
 option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)
 option(SUPVISORS_FUZZ "Build the fuzzers, which need clang" OFF)
 option(SUPVISORS_WERROR "Treat compiler warnings as errors" OFF)

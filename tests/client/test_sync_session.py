@@ -11,7 +11,7 @@ import pytest
 
 from supvisors.client import sync_session as module
 from supvisors.client.sync_session import SyncSession
-from supvisors.wire.sync.watermarks import Cursor
+from supvisors.wire.sync.watermarks import Cursor, CursorError
 from tests.wire.transcripts import FILES, as_json, frame
 
 TOPICS = ("subscribe", "unsubscribe")
@@ -38,7 +38,7 @@ def test_session_notifications_and_cursors_match_the_transcript(
         now = step["at"]
         if index == 0:
             follower.start()
-        else:
+        elif not step["in"]:
             follower.wake()
         for message in step["in"]:
             follower.handle([frame(items) for items in message])
@@ -47,16 +47,23 @@ def test_session_notifications_and_cursors_match_the_transcript(
         ]
         if "cursor" in step:
             assert follower.cursor == (step["cursor"] and text_of(step["cursor"])), step["comment"]
+        if {"foreign_cursor": True} in step["out"]:
+            with pytest.raises(CursorError, match="another cluster"):
+                follower.pop_notification()
+            return
 
 
 def pop_notifications(follower: SyncSession) -> list[dict[str, Any]]:
     """Return all pending notifications, and check that the cursor never moves backwards."""
     items = []
     before = follower.cursor
-    while (notification := follower.pop_notification()) is not None:
-        items.append(as_json(notification))
-        assert not is_back(before, follower.cursor)
-        before = follower.cursor
+    try:
+        while (notification := follower.pop_notification()) is not None:
+            items.append(as_json(notification))
+            assert not is_back(before, follower.cursor)
+            before = follower.cursor
+    except CursorError:
+        items.append({"foreign_cursor": True})
     return items
 
 

@@ -43,6 +43,8 @@ class FollowerLog:
         missed: the IDs of the events that were reported as lost.
         state: the body of the last status by header and names, except for address statuses.
         joined: how many times the follower has joined.
+        freshness: `stale` or `current` for each such notification.
+        losses: the process name and the cause of each process that was lost with its host.
     """
 
     ids: list[Id] = field(default_factory=list)
@@ -53,6 +55,8 @@ class FollowerLog:
     state: dict[tuple[str, ...], Mapping[str, Any]] = field(default_factory=dict)
     joined: int = 0
     is_first: bool = True
+    freshness: list[str] = field(default_factory=list)
+    losses: list[tuple[str, str]] = field(default_factory=list)
 
     @property
     def numbers(self) -> list[int]:
@@ -95,6 +99,10 @@ class FollowerLog:
                     self.state[_key(header, body)] = body
             case {"event": body, "id": [address, boot, number]}:
                 self._take_event((address, boot, number), body)
+            case {"stale": True} | {"current": True}:
+                self.freshness += line
+            case {"lost": body, "facts": facts}:
+                self.losses.append((body["name"], facts["cause"]))
             case {"gap": [header, first, last]}:
                 self.gaps.append((header, first, last))
             case {"missed": {"address": address, "boot": boot, "first": first, "last": last}}:
@@ -136,6 +144,10 @@ class Follower:
         self._output = directory
         self._run_number = 0
         self._position = 0
+
+    def move_to(self, port: int) -> None:
+        """Connect to another event port at the next start."""
+        self._command = (*self._command[:-2], str(port), self._command[-1])
 
     def start(self) -> None:
         """Start the program with a new output file, which drops any line truncated by a kill."""

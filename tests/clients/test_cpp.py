@@ -128,6 +128,17 @@ def test_cmake_finds_the_installed_package(plain: Path, tmp_path: Path) -> None:
     assert (prefix / "include/supvisors/event.hpp").exists()
 
 
+def test_add_subdirectory_builds_only_the_library(tmp_path: Path) -> None:
+    (tmp_path / "CMakeLists.txt").write_text(
+        "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+        f"add_subdirectory({SOURCE} supvisors)\n"
+        f"add_executable(watch {SOURCE}/examples/print_events.cpp)\n"
+        "target_link_libraries(watch PRIVATE supvisors::event)\n"
+    )
+    run("cmake", "-S", tmp_path, "-B", tmp_path / "build")
+    assert [folder.name for folder in (tmp_path / "build").rglob("*.dir")] == ["watch.dir"]
+
+
 def corrupted(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:
     """Return frames in which some bytes of the body are changed, removed or inserted."""
     raw = bytearray(frames[-1])

@@ -27,7 +27,7 @@ ROOT = Path(__file__).parents[2]
 SOURCE = ROOT / "clients" / "java"
 TARGET = SOURCE / "target"
 #: What the names of the jars have after the version.
-JARS = ("", "-plain", "-sources", "-javadoc")
+JARS = ("", "-all", "-plain", "-sources", "-javadoc")
 MAVEN = ("mvn", "--batch-mode", "--quiet", "--file", str(SOURCE / "pom.xml"))
 PAGES = (ROOT / "docs" / "java-client.md", ROOT / "docs" / "event-port.md")
 PRINT_EVENTS = "org.supvisors.event.examples.PrintEvents"
@@ -53,17 +53,16 @@ def _build() -> None:
     run(*MAVEN, "package", "-DskipTests")
 
 
-def jar(classifier: str = "") -> Path:
+def jar(classifier: str = "-all") -> Path:
     build()
     return TARGET / f"supvisors-client-{__version__}{classifier}.jar"
 
 
 def class_path_of_oldest() -> str:
-    """The client without its dependencies, on the JeroMQ that the specification names."""
+    """The default jar, on the JeroMQ that the specification names."""
     build()
     (jeromq,) = (TARGET / "oldest").glob("jeromq-0.3.6.jar")
-    (jackson,) = (TARGET / "oldest").glob("jackson-core-*.jar")
-    return f"{jar('-plain')}:{jeromq}:{jackson}"
+    return f"{jar('')}:{jeromq}"
 
 
 @pytest.fixture(params=["with dependencies", "on JeroMQ 0.3.6"])
@@ -123,16 +122,29 @@ def test_java_version_matches_the_package() -> None:
     assert written[1] == __version__
 
 
-def test_jar_bundles_its_dependencies() -> None:
+def test_only_the_all_jar_bundles_jeromq() -> None:
     with zipfile.ZipFile(jar()) as archive:
         names = set(archive.namelist())
     assert "org/supvisors/event/SupvisorsEventSubscriber.class" in names
     assert "org/zeromq/ZMQ.class" in names
     assert "org/supvisors/event/shaded/jackson/core/JsonParser.class" in names
     assert not any(name.startswith("com/fasterxml") for name in names)
-    for classifier in JARS[1:]:
+    for classifier in set(JARS) - {"-all"}:
         with zipfile.ZipFile(jar(classifier)) as archive:
             assert not any(name.startswith("org/zeromq/") for name in archive.namelist())
+
+
+def test_default_jar_declares_jeromq_and_hides_jackson() -> None:
+    with zipfile.ZipFile(jar("")) as archive:
+        names = archive.namelist()
+    assert "org/supvisors/event/shaded/jackson/core/JsonParser.class" in names
+    assert not any(name.startswith("com/fasterxml") for name in names)
+    pom = (TARGET / "dependency-reduced-pom.xml").read_text("utf-8")
+    dependencies = "".join(re.findall(r"<dependency>.*?</dependency>", pom, re.S))
+    assert re.search(
+        r"<artifactId>jeromq</artifactId>\s*<version>.*\s*<scope>compile", dependencies
+    )
+    assert "jackson-core" not in dependencies
 
 
 def test_sample_from_the_specification_prints_events(

@@ -58,7 +58,7 @@ def build(repository: Path, checkout: Path, *, umask: int, time_zone: str) -> Pa
 def test_release_has_all_files_and_their_checksums() -> None:
     package = built_package(ROOT / "dist")
     assert package.name.startswith(f"supvisors-ng_{DEBIAN_VERSION}_")
-    jars = ("", "-plain", "-sources", "-javadoc")
+    jars = ("", "-all", "-plain", "-sources", "-javadoc")
     assert checksums(ROOT / "dist").keys() == {
         package.name,
         f"supvisors_ng-{__version__}-py3-none-any.whl",

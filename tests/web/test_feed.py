@@ -12,7 +12,7 @@ from supvisors.api.roles import Role
 from supvisors.domain.model import ProcessEvent, ProcessState, ProcessStatus
 from supvisors.storage.tokens import TokenStore, new_token
 from supvisors.web import limits
-from supvisors.web.feed.messages import StreamMessage, message_of
+from supvisors.web.feed.messages import StreamMessage, message_of, parse_id
 from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import parse_request
 from supvisors.web.routes.live import conflated
@@ -100,7 +100,8 @@ def test_a_replay_resumes_from_any_id_and_reports_a_gap_before_live_events() -> 
         for cut, message in enumerate(received[1:], 2):
             whole = received[:cut] + resumed(agent, message["id"])
             assert numbers(whole) == list(range(4, agent.number + 1))
-        with agent.caller.stream(f"events?after={last}000") as messages:
+        ahead = parse_id(last)._replace(record=1000)
+        with agent.caller.stream(f"events?after={ahead}") as messages:
             until(messages, "gap")
             agent.events(1)
             until(messages, "event", pid=agent.number)

@@ -138,8 +138,8 @@ MUTANTS: Final = (
     mutant(
         "what waits is dropped at the end of a replay",
         "event_log",
-        "        self._request.answered()\n",
-        "        self._request.answered()\n        self._waiting.clear()\n",
+        "        return self._drain(now)\n",
+        "        self._waiting.clear()\n        return self._drain(now)\n",
     ),
     mutant(
         "three events wait", "event_log", "WAITING_MAX: Final = 100_000", "WAITING_MAX: Final = 3"

@@ -49,7 +49,8 @@ void save(const std::optional<Cursor>& cursor, const std::string& path) {
 bool moves_cursor(const StreamItem& item) {
     const auto* change = std::get_if<Change>(&item);
     return std::holds_alternative<Joined>(item) || std::holds_alternative<Gap>(item) ||
-           std::holds_alternative<Missed>(item) || (change != nullptr && change->id);
+           std::holds_alternative<Missed>(item) || std::holds_alternative<Lost>(item) ||
+           (change != nullptr && change->id);
 }
 
 void print(const Cluster& cluster) {

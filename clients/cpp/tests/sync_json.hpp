@@ -39,7 +39,8 @@ inline json of_facts(const std::optional<Facts>& facts) {
     }
     return {{"exit_code", or_null(facts->exit_code)}, {"signal", or_null(facts->signal)},
             {"run_time_ms", or_null(facts->run_time_ms)}, {"spawn_error", facts->spawn_error},
-            {"restarts", facts->restarts}, {"reason", facts->reason}};
+            {"restarts", facts->restarts}, {"reason", facts->reason}, {"cause", facts->cause},
+            {"previous_address", facts->previous_address}};
 }
 
 inline json of_source(const SourceId& id) { return json::array({id.address, id.boot, id.seq}); }
@@ -54,6 +55,15 @@ inline json of_output(const Output& output) {
             [](const Subscribe& one) { return json{{"subscribe", one.topic}}; },
             [](const Unsubscribe& one) { return json{{"unsubscribe", one.topic}}; },
             [](const Joined&) { return json{{"joined", true}}; },
+            [](const Stale&) { return json{{"stale", true}}; },
+            [](const Current&) { return json{{"current", true}}; },
+            [](const ForeignCursor&) { return json{{"foreign_cursor", true}}; },
+            [](const Lost& lost) {
+                return json{{"lost", of_body(lost.body)},
+                            {"id", of_source(lost.id)},
+                            {"facts", of_facts(lost.facts)},
+                            {"t", lost.time_ms}};
+            },
             [](const Change& change) {
                 json told{{"facts", of_facts(change.facts)}, {"t", change.time_ms}};
                 if (change.id) {
@@ -103,12 +113,29 @@ inline json of_sources(const detail::Sources& sources) {
 }
 
 inline json of_positions(const detail::Positions& positions) {
-    return {{"v", 2},
-            {"stream", positions.stream},
-            {"t", positions.time_ms},
-            {"seqs", positions.seqs},
-            {"journal", of_position(positions.journal)},
-            {"sources", of_sources(positions.sources)}};
+    json found{{"v", 2},
+               {"stream", positions.stream},
+               {"t", positions.time_ms},
+               {"seqs", positions.seqs},
+               {"journal", of_position(positions.journal)},
+               {"sources", of_sources(positions.sources)}};
+    if (!positions.cluster.empty()) {
+        found["cluster"] = positions.cluster;
+    }
+    if (positions.is_stale) {
+        found["stale"] = true;
+    }
+    return found;
+}
+
+inline json of_boots(const detail::Boots& boots) {
+    json found = json::object();
+    for (const auto& [address, runs] : boots) {
+        for (const detail::Boot& run : runs) {
+            found[address].push_back(json::array({run.id, run.last, run.time_ms, run.record}));
+        }
+    }
+    return found;
 }
 
 inline json of_statuses(const std::vector<detail::StatusItem>& items) {
@@ -164,14 +191,17 @@ inline json of_message(const detail::Message& message) {
                             {"statuses", of_statuses(snapshot.statuses)}};
             },
             [](const detail::Page& page) {
-                const json meta{{"v", 2},
-                                {"stream", page.meta.stream},
-                                {"t", page.meta.time_ms},
-                                {"journal", of_position(page.meta.journal)},
-                                {"next", or_null(page.meta.next)},
-                                {"live_from", or_null(page.meta.live_from)},
-                                {"gone", or_null(page.meta.gone)},
-                                {"sources", of_sources(page.meta.sources)}};
+                json meta{{"v", 2},
+                          {"stream", page.meta.stream},
+                          {"t", page.meta.time_ms},
+                          {"journal", of_position(page.meta.journal)},
+                          {"next", or_null(page.meta.next)},
+                          {"live_from", or_null(page.meta.live_from)},
+                          {"gone", or_null(page.meta.gone)},
+                          {"sources", of_sources(page.meta.sources)}};
+                if (page.meta.boots) {
+                    meta["boots"] = of_boots(*page.meta.boots);
+                }
                 return json{{"kind", "page"},
                             {"topic", page.topic},
                             {"meta", meta},

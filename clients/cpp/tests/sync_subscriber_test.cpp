@@ -288,3 +288,17 @@ TEST_CASE("a synchronised subscriber can be moved") {
     CHECK(next(second) == joined);
     CHECK_FALSE(second.receive(0ms));
 }
+
+TEST_CASE("the previous cursor precedes the last returned event") {
+    Agent agent("s1");
+    SyncSubscriber subscriber(options_for(agent));
+    agent.answer_snapshot(agent.asked("snap|"), json::array());
+    CHECK(next(subscriber).contains("joined"));
+    agent.publish_event("p1");
+    agent.publish_event("p2");
+    CHECK(next(subscriber)["id"][2] == 1);
+    const json first = of_cursor(subscriber.cursor());
+    CHECK(next(subscriber)["id"][2] == 2);
+    CHECK(of_cursor(subscriber.previous_cursor()) == first);
+    CHECK(of_cursor(subscriber.cursor()) != first);
+}

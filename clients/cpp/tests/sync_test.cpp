@@ -81,6 +81,7 @@ private:
         std::visit(overloaded{
                        [](const Subscribe&) {},
                        [](const Unsubscribe&) {},
+                       [](const ForeignCursor&) {},
                        [&](const auto& item) {
                            CHECK(json::parse(to_line(StreamItem{item})) == of_output(output));
                        },
@@ -135,7 +136,8 @@ TEST_CASE("the transcripts reach every output") {
     }
     const std::set<std::string> known{"subscribe", "unsubscribe", "joined", "status", "body",
                                       "facts",     "t",           "event",  "id",     "removed",
-                                      "gap",       "missed"};
+                                      "gap",       "missed",      "lost",   "stale",  "current",
+                                      "foreign_cursor"};
     CHECK(reached == known);
 }
 

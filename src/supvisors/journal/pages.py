@@ -251,7 +251,8 @@ def _incarnation_page(
 
 def _index(records: JournalReader, tail: JournalTail) -> Boots:
     """Return the journal's index, including the events that are still in memory."""
-    index = {address: {run.id: run for run in runs} for address, runs in records.boots().items()}
+    stored = records.boots(INDEX_BOOTS_MAX)
+    index = {address: {run.id: run for run in runs} for address, runs in stored.items()}
     for row in tail.waiting:
         address, boot, number = row.source
         runs = index.setdefault(address, {})

@@ -243,8 +243,8 @@ class JournalReader:
             )
             return convert(rows.fetchall(), list[tuple[str, int]])
 
-    def boots(self) -> Boots:
-        """Return the latest incarnations of each address, oldest first.
+    def boots(self, count: int) -> Boots:
+        """Return the latest `count` incarnations of each address, oldest first.
 
         If the last record of an incarnation was deleted, its time is that of the oldest record.
         """
@@ -255,7 +255,7 @@ class JournalReader:
                 "(SELECT t FROM event WHERE seq >= rank ORDER BY seq LIMIT 1), ?), max(rank, 0))) "
                 "FROM (SELECT *, row_number() OVER (PARTITION BY address "
                 "ORDER BY rank DESC, rowid DESC) AS age FROM high) WHERE age <= ?",
-                *(wall_clock_ms(), INCARNATIONS_MAX),
+                *(wall_clock_ms(), count),
             )
             rows = msgspec.json.decode(
                 text, type=list[tuple[str, int, str, Number, Number, Number]]

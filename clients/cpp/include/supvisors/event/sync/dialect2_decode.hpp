@@ -131,6 +131,8 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     const Field* restarts = member(value, "restarts");
     facts.restarts = restarts == nullptr ? 0 : number(*restarts);
     facts.reason = text_or_empty(value, "reason");
+    facts.cause = text_or_empty(value, "cause");
+    facts.previous_address = text_or_empty(value, "previous_address");
     return facts;
 }
 
@@ -155,6 +157,27 @@ auto optional_at(const Field& object, const char* key, Read&& read)
         sources.emplace(address, std::pair(text(run->items[0]), number(run->items[1])));
     }
     return sources;
+}
+
+[[nodiscard]] inline Boots read_boots(const Field& value) {
+    if (value.kind != Kind::object) {
+        throw SchemaError{"boots must be an object"};
+    }
+    Boots boots;
+    for (const auto& [address, runs] : members(value)) {
+        if (runs->kind != Kind::list) {
+            throw SchemaError{"boots must map each host to a list"};
+        }
+        std::vector<Boot>& found = boots[std::string(address)];
+        for (const Field& run : runs->items) {
+            if (!is_list_of(run, 4)) {
+                throw SchemaError{"a run in boots must be a list of four items"};
+            }
+            found.push_back({text(run.items[0]), number(run.items[1]), number(run.items[2]),
+                             number(run.items[3])});
+        }
+    }
+    return boots;
 }
 
 [[nodiscard]] inline Meta read_meta(const Field& value) {
@@ -186,6 +209,15 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     }
     positions.journal = optional_at(value, "journal", read_position);
     positions.sources = read_sources(value);
+    if (const Field* cluster = member(value, "cluster")) {
+        positions.cluster = identity(*cluster);
+    }
+    if (const Field* stale = member(value, "stale")) {
+        if (stale->kind != Kind::boolean) {
+            throw SchemaError{"stale must be a boolean"};
+        }
+        positions.is_stale = stale->integer != 0;
+    }
     return positions;
 }
 
@@ -199,6 +231,9 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     meta.live_from = optional_at(value, "live_from", number);
     meta.gone = optional_at(value, "gone", number);
     meta.sources = read_sources(value);
+    if (const Field* boots = member(value, "boots")) {
+        meta.boots = read_boots(*boots);
+    }
     const int ends = static_cast<int>(meta.next.has_value()) +
                      static_cast<int>(meta.live_from.has_value()) +
                      static_cast<int>(meta.gone.has_value());

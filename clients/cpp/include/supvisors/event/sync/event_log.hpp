@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "../model.hpp"
+#include "move.hpp"
 #include "outputs.hpp"
 #include "requests.hpp"
 #include "retry.hpp"
@@ -36,11 +37,12 @@ public:
           journal_position_(cursor) {}
 
     // The journal position up to which all events were delivered.
-    [[nodiscard]] const JournalPosition& journal_position() const noexcept {
-        return journal_position_;
+    [[nodiscard]] JournalPosition journal_position() const {
+        return move_ ? journal_position_.during_move(move_->time_ms()) : journal_position_;
     }
+    [[nodiscard]] bool is_replaying() const noexcept { return is_replaying_; }
     [[nodiscard]] std::optional<Cursor> cursor() const {
-        return journal_position_.cursor(watermarks_);
+        return journal_position().cursor(watermarks_);
     }
 
     // Returns the event IDs that became known since the last call without being delivered.
@@ -96,6 +98,8 @@ public:
         if (is_replaying_) {
             return {};
         }
+        journal_position_.set_cluster(positions.cluster);
+        end_move();
         Outputs outputs;
         if (seq > *last_seq_) {
             outputs = recover(now, seq);
@@ -119,14 +123,17 @@ public:
             append(outputs, read(journal.journal, record));
         }
         if (page.meta.next) {
-            settle({journal.journal, *page.meta.next});
+            settle({journal.journal, *page.meta.next}, 0);
             request_->request_next(now);
             return outputs;
         }
         if (!journal_position_.position()) {
-            settle(journal);
+            settle(journal, page.meta.time_ms);
         }
         last_seq_ = std::max(*last_seq_, *page.meta.live_from - 1);
+        if (move_) {
+            skip_to(move_->end_replay(), outputs);
+        }
         append(outputs, reach(page.meta.sources));
         append(outputs, end_replay(now));
         return outputs;
@@ -142,12 +149,20 @@ private:
 
     Outputs begin(Instant now, const Positions& positions, std::int64_t seq) {
         last_seq_ = seq;
+        const std::string& own = journal_position_.cluster();
+        if (own.empty() || own == positions.cluster) {
+            journal_position_.set_cluster(positions.cluster);
+        } else {
+            other_cluster_ = positions.cluster;
+        }
         Outputs outputs;
         if (!journal_position_.position() && !since_ms_) {
             move_to(positions);
         } else if (positions.journal) {
             replay(now);
             return {};
+        } else if (!other_cluster_.empty() && !has_common_boot(positions.sources)) {
+            return reject_cursor();
         } else {
             outputs = abandon_journal();
         }
@@ -155,20 +170,33 @@ private:
         return outputs;
     }
 
+    [[nodiscard]] bool has_common_boot(const Sources& sources) const {
+        return std::any_of(sources.begin(), sources.end(), [&](const auto& source) {
+            return watermarks_.has_run(source.first, source.second.first);
+        });
+    }
+
+    // Reports a cursor from another cluster, and delivers no events from now on.
+    Outputs reject_cursor() {
+        is_replaying_ = true;
+        request_->answered();
+        return {ForeignCursor{}};
+    }
+
     // Adopts the publisher's journal position, after all events up to it were delivered.
     void move_to(const Positions& positions) {
         if (positions.journal) {
-            settle(*positions.journal);
+            settle(*positions.journal, positions.time_ms);
         } else {
             journal_position_.move(std::nullopt);
         }
     }
 
     // Records that all events up to this journal position were delivered.
-    void settle(const Position& position) {
+    void settle(const Position& position, std::int64_t time_ms) {
         const auto& before = journal_position_.position();
         if (!before || before->journal != position.journal || before->seq < position.seq) {
-            journal_position_.move(position);
+            journal_position_.move(position, time_ms);
         }
     }
 
@@ -183,11 +211,11 @@ private:
             if (record.seq <= position->seq) {
                 return {};
             }
-            if (record.seq > journal_position_.delivered() + 1) {
+            if (record.seq > journal_position_.delivered() + 1 && !move_) {
                 outputs.emplace_back(gap(journal_position_.delivered() + 1, record.seq - 1));
             }
         }
-        journal_position_.move(Position{journal, record.seq});
+        journal_position_.move(Position{journal, record.seq}, record.time_ms);
         append(outputs, emit({record.body, record.facts, record.id, record.time_ms, record.seq}));
         return outputs;
     }
@@ -202,9 +230,17 @@ private:
         Outputs outputs;
         const auto& position = journal_position_.position();
         const std::int64_t lost_from = journal_position_.delivered() + 1;
-        if (position && position->journal != meta.journal->journal) {
+        if (position && meta.boots) {
+            const std::int64_t time_ms = move_ ? move_->time_ms() : journal_position_.time_ms();
+            Move found(*meta.boots, watermarks_, time_ms);
+            if (!other_cluster_.empty() && !found.has_common_boot()) {
+                return reject_cursor();
+            }
+            begin_move(std::move(found), outputs);
+        } else if (position && position->journal != meta.journal->journal) {
+            move_.reset();  // the publisher is too old to send an index
             outputs.emplace_back(gap(lost_from, 0));
-        } else if (position && first_held > lost_from) {
+        } else if (position && first_held > lost_from && !move_) {
             outputs.emplace_back(gap(lost_from, first_held - 1));
         }
         journal_position_.move(
@@ -213,16 +249,44 @@ private:
         return outputs;
     }
 
+    // Continues in another journal, and reports a gap at once if its size cannot be known.
+    void begin_move(Move found, Outputs& outputs) {
+        journal_position_.set_cluster(std::exchange(other_cluster_, {}));
+        move_ = std::move(found);
+        move_gap_from_ = journal_position_.delivered() + 1;
+        if (move_->is_uncertain()) {
+            report_move_gap(outputs);
+        }
+        skip_to(move_->unknown(), outputs);
+    }
+
+    void report_move_gap(Outputs& outputs) {
+        if (move_gap_from_ > 0) {
+            outputs.emplace_back(gap(std::exchange(move_gap_from_, 0), 0));
+        }
+    }
+
+    // Uses the new journal in the cursor, once its later records are all new to the client.
+    void end_move() {
+        if (move_ && !move_->is_behind()) {
+            move_.reset();
+        }
+    }
+
     // Reports a gap and clears the position, because the agent has no journal.
     Outputs abandon_journal() {
         const std::int64_t lost_from = journal_position_.delivered() + 1;
         journal_position_.move(std::nullopt);
         since_ms_.reset();
+        move_.reset();
         return {gap(lost_from, 0)};
     }
 
     Outputs end_replay(Instant now) {
         is_replaying_ = false;
+        other_cluster_.clear();
+        move_gap_from_ = 0;
+        end_move();
         request_->answered();
         return drain(now);
     }
@@ -255,8 +319,20 @@ private:
     Outputs emit(Change&& change) {
         Outputs outputs;
         journal_position_.advance(change.record);
+        if (move_) {
+            if (move_->is_past(change)) {
+                return {};
+            }
+            skip_to(move_->take_runs_before(*change.id), outputs);
+        }
         miss_before(*change.id, outputs);
-        if (watermarks_.add(*change.id)) {
+        if (!watermarks_.add(*change.id)) {
+            return outputs;
+        }
+        if (is_loss(change.id->address)) {
+            outputs.emplace_back(Lost{std::get<ProcessEvent>(change.body), change.facts, *change.id,
+                                      change.time_ms, change.record});
+        } else {
             outputs.emplace_back(std::move(change));
         }
         return outputs;
@@ -268,17 +344,27 @@ private:
         Outputs outputs;
         for (const auto& [address, run] : sources) {
             const SourceId last{address, run.first, run.second};
-            const bool is_missed = miss_before({address, run.first, run.second + 1}, outputs);
-            if (watermarks_.add(last) && !is_missed) {
-                skipped_.push_back(last);
+            if (!move_ || !move_->is_past_run(last)) {
+                skip_to({last}, outputs);
             }
         }
         return outputs;
     }
 
-    bool miss_before(const SourceId& source, Outputs& outputs) const {
+    // Marks the events up to these IDs as seen, and reports those that were not delivered.
+    void skip_to(const std::vector<SourceId>& sources, Outputs& outputs) {
+        for (const SourceId& last : sources) {
+            const bool is_missed = miss_before({last.address, last.boot, last.seq + 1}, outputs);
+            if (watermarks_.add(last) && !is_missed) {
+                skipped_.push_back(last);
+            }
+        }
+    }
+
+    bool miss_before(const SourceId& source, Outputs& outputs) {
         const auto numbers = watermarks_.missing(source);
         if (numbers) {
+            report_move_gap(outputs);
             outputs.emplace_back(
                 Missed{source.address, source.boot, numbers->first, numbers->second});
         }
@@ -304,6 +390,9 @@ private:
     bool is_replaying_ = false;
     std::map<std::int64_t, Live> waiting_;
     std::vector<SourceId> skipped_;
+    std::string other_cluster_;  // the publisher's, while it differs from that of the cursor
+    std::optional<Move> move_;
+    std::int64_t move_gap_from_ = 0;  // the start of the gap to report before a Missed, or 0
 };
 
 }  // namespace supvisors::event::detail

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <variant>
@@ -22,12 +23,16 @@ struct Facts {
     std::optional<std::int64_t> run_time_ms;  // the duration of its last run
     std::string spawn_error;                  // why it could not be started, or empty
     std::int64_t restarts = 0;                // the number of automatic restarts
-    std::string reason;                       // why it was last started or stopped, or empty
+    std::string reason;                       // why it is in this state, or empty
+    // A code for the reason, such as "crash" or "host_lost", or empty. Later versions may add codes.
+    std::string cause{};
+    std::string previous_address{};  // the host of the copy that this process replaces, or empty
 };
 
 [[nodiscard]] inline bool operator==(const Facts& a, const Facts& b) {
     const auto fields = [](const Facts& f) {
-        return std::tie(f.exit_code, f.signal, f.run_time_ms, f.spawn_error, f.restarts, f.reason);
+        return std::tie(f.exit_code, f.signal, f.run_time_ms, f.spawn_error, f.restarts, f.reason,
+                        f.cause, f.previous_address);
     };
     return fields(a) == fields(b);
 }
@@ -58,6 +63,21 @@ struct Change {
     std::optional<std::int64_t> record = std::nullopt;
 };
 
+// A process was lost with its host, whose supervisord could not report the end of the process.
+struct Lost {
+    ProcessEvent body;  // has the lost host and the state FATAL
+    std::optional<Facts> facts;
+    SourceId id;
+    std::int64_t time_ms = 0;
+    std::optional<std::int64_t> record = std::nullopt;
+};
+
+// The cluster state may be out of date, because nothing has confirmed it for five seconds.
+struct Stale {};
+
+// The client has caught up after Stale.
+struct Current {};
+
 // An application or a process was removed. `process` is empty for a whole application.
 struct Vanished {
     std::string application;
@@ -81,7 +101,7 @@ struct Missed {
     std::int64_t last = 0;
 };
 
-using StreamItem = std::variant<Joined, Change, Vanished, Gap, Missed>;
+using StreamItem = std::variant<Joined, Change, Vanished, Gap, Missed, Lost, Stale, Current>;
 using Happening [[deprecated("use StreamItem")]] = StreamItem;
 
 struct Subscribe {
@@ -92,10 +112,21 @@ struct Unsubscribe {
     std::string topic;
 };
 
-using Output = std::variant<Subscribe, Unsubscribe, Joined, Change, Vanished, Gap, Missed>;
+// The initial cursor belongs to another cluster. The client must report an error and stop.
+struct ForeignCursor {};
+
+using Output = std::variant<Subscribe, Unsubscribe, Joined, Change, Vanished, Gap, Missed, Lost,
+                            Stale, Current, ForeignCursor>;
 using Outputs = std::vector<Output>;
 
 namespace detail {
+
+// Returns whether the address in an ID stands for the processes that were lost with a host.
+[[nodiscard]] inline bool is_loss(std::string_view address) {
+    constexpr std::string_view suffix = "/lost";
+    return address.size() >= suffix.size() &&
+           address.substr(address.size() - suffix.size()) == suffix;
+}
 
 inline void append(Outputs& outputs, Outputs more) {
     if (outputs.empty()) {  // the usual case: one event is handed up through several calls

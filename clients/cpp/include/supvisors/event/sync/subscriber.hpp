@@ -16,6 +16,7 @@
 #include <string_view>
 #include <utility>
 #include <variant>
+#include <vector>
 #include <zmq.hpp>
 
 #include "../connection.hpp"
@@ -40,28 +41,37 @@ public:
         : connection_(options, zmq::socket_type::xsub),
           machine_(std::make_unique<Synchroniser>(named(wish))),
           watermarks_(wish.cursor ? wish.cursor->high : Lives{}),
-          journal_position_(machine_->journal_position()) {
+          journal_position_(machine_->journal_position()),
+          previous_position_(journal_position_) {
         perform(machine_->start(now()));
     }
 
     // Returns the next notification. The first is Joined, after which `cluster` is complete.
     // Returns std::nullopt after `timeout`, or when a signal interrupts the wait. A timeout of 0
-    // does not wait, and a negative one waits indefinitely.
+    // does not wait, and a negative one waits indefinitely. Throws CursorError if the cursor of the
+    // Wish belongs to another cluster.
     [[nodiscard]] std::optional<StreamItem> receive(std::chrono::milliseconds timeout) {
         const auto deadline = detail::deadline_after(timeout);
         while (waiting_.empty()) {
+            if (is_cursor_foreign_) {
+                throw CursorError("the saved position belongs to another cluster");
+            }
             settle();
             if (!poll_once(deadline)) {
                 return std::nullopt;
             }
         }
+        commit();
         StreamItem next = std::move(waiting_.front());
         waiting_.pop_front();
         if (const auto* change = std::get_if<Change>(&next); change != nullptr && change->id) {
-            watermarks_.add(*change->id);
+            taken_.push_back(*change->id);
             journal_position_.advance(change->record);
+        } else if (const auto* lost = std::get_if<Lost>(&next)) {
+            taken_.push_back(lost->id);
+            journal_position_.advance(lost->record);
         } else if (const auto* missed = std::get_if<Missed>(&next)) {
-            watermarks_.add({missed->address, missed->boot, missed->last});
+            taken_.push_back({missed->address, missed->boot, missed->last});
         }
         if (waiting_.empty()) {
             settle();
@@ -75,8 +85,20 @@ public:
     // The position after the last event that receive returned; save it to resume later. Empty
     // before Joined, and if the agent has no journal.
     [[nodiscard]] std::optional<Cursor> cursor() const {
-        return journal_position_.cursor(watermarks_);
+        detail::HighWatermarks high = watermarks_;
+        for (const SourceId& source : taken_) {
+            high.add(source);
+        }
+        return journal_position_.cursor(high);
     }
+
+    // The position before the item that receive returned last. Save it if handling that item fails.
+    [[nodiscard]] std::optional<Cursor> previous_cursor() const {
+        return previous_position_.cursor(watermarks_);
+    }
+
+    // Whether `cluster` may be out of date, for example because the agent does not respond.
+    [[nodiscard]] bool is_stale() const noexcept { return machine_->is_stale(); }
 
     // Sets a handler for dropped messages. It is called in the receiving thread.
     void on_refused(RefusedHandler handler) { handler_ = std::move(handler); }
@@ -108,14 +130,23 @@ private:
     void settle() {
         journal_position_ = machine_->journal_position();
         for (const SourceId& source : machine_->take_noted()) {
+            taken_.push_back(source);
+        }
+    }
+
+    // Makes the current cursor the previous one.
+    void commit() {
+        for (const SourceId& source : taken_) {
             watermarks_.add(source);
         }
+        taken_.clear();
+        previous_position_ = journal_position_;
     }
 
     // Handles one message, or retries the requests that are due. Returns false at the deadline or
     // after a signal.
     bool poll_once(std::optional<Clock::time_point> deadline) {
-        const std::optional<Instant> due = machine_->deadline();
+        const std::optional<Instant> due = machine_->wake_at();
         auto until = deadline;
         if (due) {
             const Clock::time_point wake{std::chrono::ceil<Clock::duration>(*due)};
@@ -124,6 +155,9 @@ private:
         const auto frames = connection_.receive(until);
         if (!frames) {
             perform(machine_->wake(now()));
+            if (!waiting_.empty()) {
+                return true;
+            }
             const bool is_early = until != deadline && Clock::now() >= *until;
             return is_early && (!deadline || Clock::now() < *deadline);
         }
@@ -143,6 +177,7 @@ private:
             std::visit(overloaded{
                            [&](Subscribe& wanted) { connection_.subscribe(wanted.topic); },
                            [&](Unsubscribe& done) { connection_.unsubscribe(done.topic); },
+                           [&](ForeignCursor&) { is_cursor_foreign_ = true; },
                            [&](auto& item) { waiting_.emplace_back(std::move(item)); },
                        },
                        output);
@@ -151,8 +186,11 @@ private:
 
     detail::Connection connection_;
     std::unique_ptr<Synchroniser> machine_;
-    detail::HighWatermarks watermarks_;         // covers only what receive has returned
-    detail::JournalPosition journal_position_;  // the same
+    detail::HighWatermarks watermarks_;  // covers the items before the one that was returned last
+    std::vector<SourceId> taken_;        // the IDs that have followed
+    detail::JournalPosition journal_position_;  // covers only what receive has returned
+    detail::JournalPosition previous_position_;
+    bool is_cursor_foreign_ = false;
     std::deque<StreamItem> waiting_;
     RefusedHandler handler_;
     std::uint64_t refused_ = 0;

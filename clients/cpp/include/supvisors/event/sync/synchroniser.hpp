@@ -43,7 +43,7 @@ struct Wish {
 };
 
 // The state machine for one connection. Apply the Subscribe and Unsubscribe outputs in order to one
-// XSUB socket. Pass every message to receive, and call wake at the deadline.
+// XSUB socket. Pass every message to receive, and call wake at wake_at if no message is waiting.
 class Synchroniser {
 public:
     // Throws std::invalid_argument if `headers` is empty or has an unknown header, or if the client
@@ -84,12 +84,13 @@ public:
                 outputs = enter(now, stream);
             }
             detail::append(outputs, handle(now, std::move(message)));
+            confirm(now, outputs);
         }
         detail::append(outputs, wake(now));
         return outputs;
     }
 
-    // Sends or retries the requests that are due. It is safe to call at any time.
+    // Sends or retries the requests that are due, and checks whether the state is stale.
     [[nodiscard]] Outputs wake(Instant now) {
         Outputs outputs;
         if (snapshot_.is_due(now)) {
@@ -103,10 +104,24 @@ public:
                 return detail::replay_topic(client_, slot, journal, from);
             }), replay_.topic());
         }
+        if (stale_at_ && *stale_at_ <= now) {
+            stale_at_.reset();
+            is_stale_ = true;
+            outputs.emplace_back(Stale{});
+        }
         return outputs;
     }
 
-    // The time at which to call wake, or std::nullopt if no request is pending.
+    // The time at which to call wake, or std::nullopt if there is no need.
+    [[nodiscard]] std::optional<Instant> wake_at() const {
+        const auto request = deadline();
+        return request && stale_at_ ? std::min(request, stale_at_) : request ? request : stale_at_;
+    }
+
+    // Whether the cluster state may be out of date: true from Stale until Current.
+    [[nodiscard]] bool is_stale() const noexcept { return is_stale_; }
+
+    // The time at which the next request is sent, or std::nullopt if none is pending.
     [[nodiscard]] std::optional<Instant> deadline() const {
         const auto snapshot = snapshot_.due();
         const auto replay = replay_.due();
@@ -119,7 +134,7 @@ public:
     [[nodiscard]] std::optional<Cursor> cursor() const { return events_.cursor(); }
 
     // The journal ID and the record numbers of the cursor, without its event IDs.
-    [[nodiscard]] const detail::JournalPosition& journal_position() const noexcept {
+    [[nodiscard]] detail::JournalPosition journal_position() const {
         return events_.journal_position();
     }
 
@@ -130,6 +145,8 @@ public:
 private:
     // The number of finished streams to remember, so that their late messages are ignored.
     static constexpr std::size_t old_streams_max = 8;
+    // The state is stale after this long without a message that confirms it.
+    static constexpr Instant stale_after{5.0};
 
     template <class Items, class Item>
     static bool contains(const Items& items, const Item& item) {
@@ -173,6 +190,23 @@ private:
             outputs.emplace_back(Unsubscribe{std::move(before)});
         }
         outputs.emplace_back(Subscribe{after});
+    }
+
+    // Postpones or ends the stale state, if the statuses are complete after a message.
+    void confirm(Instant now, Outputs& outputs) {
+        if (!statuses_.has_joined() || (is_stale_ && events_.is_replaying())) {
+            return;
+        }
+        if (snapshot_.due() || is_publisher_stale_) {
+            if (!stale_at_ && !is_stale_) {
+                stale_at_ = now;  // the very first snapshot is stale
+            }
+            return;
+        }
+        stale_at_ = now + stale_after;
+        if (std::exchange(is_stale_, false)) {
+            outputs.emplace_back(Current{});
+        }
     }
 
     // Returns false for a response that does not match the current request.
@@ -233,6 +267,7 @@ private:
     }
 
     Outputs compare(Instant now, const detail::Positions& positions) {
+        is_publisher_stale_ = positions.is_stale;
         return has_events_ && statuses_.has_joined() ? events_.compare(now, positions) : Outputs{};
     }
 
@@ -246,6 +281,9 @@ private:
     std::deque<std::string> old_streams_;
     detail::Statuses statuses_;
     detail::EventLog events_;
+    std::optional<Instant> stale_at_;  // empty before the first snapshot, and while stale
+    bool is_stale_ = false;
+    bool is_publisher_stale_ = false;
 };
 
 }  // namespace supvisors::event

@@ -26,7 +26,9 @@ inline std::string json_of(const Facts& facts) {
            ", \"run_time_ms\": " + or_null(facts.run_time_ms) +
            ", \"spawn_error\": " + json_string(facts.spawn_error) +
            ", \"restarts\": " + json_of(facts.restarts) +
-           ", \"reason\": " + json_string(facts.reason) + "}";
+           ", \"reason\": " + json_string(facts.reason) +
+           ", \"cause\": " + json_string(facts.cause) +
+           ", \"previous_address\": " + json_string(facts.previous_address) + "}";
 }
 
 inline std::string json_of(const SourceId& id) {
@@ -52,8 +54,8 @@ inline std::string body_line(const Change& change) {
 namespace supvisors::event {
 
 // Returns one JSON object without a newline: {"joined": true}, {"status": header, "body": …,
-// "facts": …, "t": …}, {"event": body, "id": …, "facts": …, "t": …}, {"removed": …}, {"gap": […]}
-// or {"missed": …}.
+// "facts": …, "t": …}, {"event": body, "id": …, "facts": …, "t": …}, {"removed": …}, {"gap": […]},
+// {"missed": …}, {"lost": body, "id": …, "facts": …, "t": …}, {"stale": true} or {"current": true}.
 [[nodiscard]] inline std::string to_line(const StreamItem& item) {
     return std::visit(
         overloaded{
@@ -63,6 +65,14 @@ namespace supvisors::event {
                        ", \"facts\": " + (change.facts ? detail::json_of(*change.facts) : "null") +
                        ", \"t\": " + detail::json_of(change.time_ms) + "}";
             },
+            [](const Lost& lost) {
+                return R"({"lost": )" + to_json(lost.body) +
+                       ", \"id\": " + detail::json_of(lost.id) +
+                       ", \"facts\": " + (lost.facts ? detail::json_of(*lost.facts) : "null") +
+                       ", \"t\": " + detail::json_of(lost.time_ms) + "}";
+            },
+            [](const Stale&) { return std::string(R"({"stale": true})"); },
+            [](const Current&) { return std::string(R"({"current": true})"); },
             [](const Vanished& gone) {
                 return R"({"removed": {"application": )" + detail::json_string(gone.application) +
                        ", \"process\": " + detail::json_string(gone.process) + "}}";

@@ -47,6 +47,8 @@ struct Positions {
     std::map<std::string, std::int64_t, std::less<>> seqs;
     std::optional<Position> journal;
     Sources sources;
+    std::string cluster;    // empty if the publisher does not know it
+    bool is_stale = false;  // the publisher is a member that receives no updates
 
     // `health` and `alarm` are listed only after their first message.
     [[nodiscard]] std::int64_t seq_of(std::string_view name) const {
@@ -54,6 +56,17 @@ struct Positions {
         return found == seqs.end() ? 0 : found->second;
     }
 };
+
+// A run of a supervisord in a journal's index: its last event, and its last record.
+struct Boot {
+    std::string id;
+    std::int64_t last = 0;
+    std::int64_t time_ms = 0;
+    std::int64_t record = 0;
+};
+
+// For each host, the runs of its supervisord, oldest first.
+using Boots = std::map<std::string, std::vector<Boot>>;
 
 struct PageMeta {
     std::string stream;
@@ -63,6 +76,7 @@ struct PageMeta {
     std::optional<std::int64_t> live_from;
     std::optional<std::int64_t> gone;
     Sources sources;
+    std::optional<Boots> boots;
 };
 
 struct Live {

@@ -22,6 +22,8 @@ public final class Cursor {
     private final SyncMessage.Position position;
     private final long delivered;
     private final Map<String, List<Run>> high;
+    private final long timeMs;
+    private final String cluster;
 
     /**
      * Creates a cursor.
@@ -29,8 +31,17 @@ public final class Cursor {
      * @param position the journal record after which to resume
      * @param delivered the last delivered record, which may not be on the agent's disk yet
      * @param high the highest received event numbers, by host
+     * @param timeMs the publisher's time at the position, or 0 if it is unknown
+     * @param cluster the ID of the cluster, or an empty string if it is unknown
      */
-    Cursor(SyncMessage.Position position, long delivered, Map<String, List<Run>> high) {
+    Cursor(
+            SyncMessage.Position position,
+            long delivered,
+            Map<String, List<Run>> high,
+            long timeMs,
+            String cluster) {
+        this.timeMs = timeMs;
+        this.cluster = cluster;
         this.position = position;
         this.delivered = Math.max(delivered, position.seq());
         Map<String, List<Run>> copy = new LinkedHashMap<>();
@@ -49,6 +60,14 @@ public final class Cursor {
 
     Map<String, List<Run>> high() {
         return high;
+    }
+
+    long timeMs() {
+        return timeMs;
+    }
+
+    String cluster() {
+        return cluster;
     }
 
     /** {@return the cursor as a string that you can store in a file or a database} */
@@ -73,6 +92,12 @@ public final class Cursor {
             if (delivered > position.seq()) {
                 json.writeNumberField("told", delivered);
             }
+            if (timeMs > 0) {
+                json.writeNumberField("t", timeMs);
+            }
+            if (!cluster.isEmpty()) {
+                json.writeStringField("cluster", cluster);
+            }
             json.writeEndObject();
         } catch (IOException error) {
             throw new UncheckedIOException(error); // a StringWriter never throws
@@ -85,7 +110,7 @@ public final class Cursor {
      *
      * @param text the result of {@link #encode}
      * @return the cursor
-     * @throws IllegalArgumentException if the text is not a valid cursor; start without one then
+     * @throws CursorException if the text is not a valid cursor; start without one then
      */
     public static Cursor decode(String text) {
         try {
@@ -97,10 +122,12 @@ public final class Cursor {
             return new Cursor(
                     new SyncMessage.Position(fields.identity("journal"), fields.number("seq")),
                     fields.has("told") ? fields.number("told") : 0,
-                    runs(fields.value("high"), errors));
+                    runs(fields.value("high"), errors),
+                    fields.has("t") ? fields.number("t") : 0,
+                    fields.textOrEmpty("cluster"));
         } catch (WireException error) {
-            throw new IllegalArgumentException(
-                    "not a cursor; start without one: " + error.getMessage(), error);
+            throw new CursorException(
+                    "the saved position is damaged (" + error.getMessage() + ")", error);
         }
     }
 
@@ -139,6 +166,8 @@ public final class Cursor {
         return other instanceof Cursor cursor
                 && position.equals(cursor.position)
                 && delivered == cursor.delivered
+                && timeMs == cursor.timeMs
+                && cluster.equals(cursor.cluster)
                 && high.equals(cursor.high);
     }
 

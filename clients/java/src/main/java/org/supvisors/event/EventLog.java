@@ -36,6 +36,15 @@ final class EventLog {
 
     private List<EventSource> skipped = new ArrayList<>();
 
+    /** The publisher's cluster while it differs from that of the initial cursor, or empty. */
+    private String otherCluster = "";
+
+    /** The move to another journal that is in progress, or null. */
+    private Move move;
+
+    /** The gap to report before the next {@link Missed} of a move, or null. */
+    private Gap moveGap;
+
     EventLog(RetryingRequest request, Cursor cursor, Long sinceMs) {
         this.request = request;
         this.sinceMs = sinceMs;
@@ -48,14 +57,18 @@ final class EventLog {
         return journalPosition.position();
     }
 
-    /** Returns the journal record up to which all events, including live ones, were delivered. */
-    long delivered() {
-        return journalPosition.delivered();
+    /** Returns a copy of the position that belongs into a cursor. */
+    JournalPosition place() {
+        return move == null ? journalPosition.copy() : journalPosition.duringMove(move.timeMs());
+    }
+
+    boolean isReplaying() {
+        return isReplaying;
     }
 
     /** Returns the cursor, or null before the first snapshot or without a journal. */
     Cursor cursor() {
-        return journalPosition.cursor(watermarks);
+        return place().cursor(watermarks);
     }
 
     /** Returns the event IDs that became known since the last call without being delivered. */
@@ -122,6 +135,8 @@ final class EventLog {
         if (isReplaying) {
             return;
         }
+        journalPosition.setCluster(positions.cluster());
+        endMove();
         if (seq > lastSeq) {
             recover(nowS, seq, outputs);
         } else if (seq == lastSeq) {
@@ -135,10 +150,19 @@ final class EventLog {
     private void begin(
             double nowS, SyncMessage.Positions positions, long seq, List<SyncOutput> outputs) {
         lastSeq = seq;
+        String own = journalPosition.cluster();
+        if (own.isEmpty() || own.equals(positions.cluster())) {
+            journalPosition.setCluster(positions.cluster());
+        } else {
+            otherCluster = positions.cluster();
+        }
         if (position() == null && sinceMs == null) {
             advanceTo(positions);
         } else if (positions.journal() != null) {
             replay(nowS);
+            return;
+        } else if (!otherCluster.isEmpty() && positions.sources().stream().noneMatch(this::knows)) {
+            rejectCursor(outputs);
             return;
         } else {
             abandonJournal(outputs);
@@ -146,12 +170,23 @@ final class EventLog {
         reach(positions.sources(), outputs);
     }
 
+    private boolean knows(EventSource source) {
+        return watermarks.hasRun(source.address(), source.boot());
+    }
+
+    /** Reports a cursor from another cluster, and delivers no events from now on. */
+    private void rejectCursor(List<SyncOutput> outputs) {
+        isReplaying = true;
+        request.answered();
+        outputs.add(new SyncOutput.ForeignCursor());
+    }
+
     /** Adopts the publisher's journal position, after all events up to it were delivered. */
     private void advanceTo(SyncMessage.Positions positions) {
         if (positions.journal() == null) {
             journalPosition.move(null);
         } else {
-            settle(positions.journal());
+            settle(positions.journal(), positions.timeMs());
         }
     }
 
@@ -166,25 +201,28 @@ final class EventLog {
             read(meta.journal().journal(), entry, outputs);
         }
         if (meta.next() != null) {
-            settle(new SyncMessage.Position(meta.journal().journal(), meta.next()));
+            settle(new SyncMessage.Position(meta.journal().journal(), meta.next()), 0);
             request.requestNext(nowS);
             return;
         }
         if (position() == null) {
-            settle(meta.journal());
+            settle(meta.journal(), meta.timeMs());
         }
         lastSeq = Math.max(lastSeq, meta.liveFrom() - 1);
+        if (move != null) {
+            move.endReplay().forEach(last -> skipTo(last, outputs));
+        }
         reach(meta.sources(), outputs);
         endReplay(nowS, outputs);
     }
 
     /** Records that all events up to this journal position were delivered. */
-    private void settle(SyncMessage.Position safe) {
+    private void settle(SyncMessage.Position safe, long timeMs) {
         SyncMessage.Position position = position();
         if (position == null
                 || !position.journal().equals(safe.journal())
                 || position.seq() < safe.seq()) {
-            journalPosition.move(safe);
+            journalPosition.move(safe, timeMs);
         }
     }
 
@@ -199,11 +237,11 @@ final class EventLog {
                 return;
             }
             long missing = journalPosition.delivered() + 1;
-            if (entry.seq() > missing) {
+            if (entry.seq() > missing && move == null) {
                 outputs.add(new Gap(EVENT, missing, entry.seq() - 1));
             }
         }
-        journalPosition.move(new SyncMessage.Position(journal, entry.seq()));
+        journalPosition.move(new SyncMessage.Position(journal, entry.seq()), entry.event().timeMs());
         emit(entry.event(), outputs);
     }
 
@@ -217,9 +255,18 @@ final class EventLog {
         String journal = meta.journal().journal();
         if (position() != null) {
             long missing = journalPosition.delivered() + 1;
-            if (!position().journal().equals(journal)) {
+            if (meta.boots() != null) {
+                long timeMs = move == null ? journalPosition.timeMs() : move.timeMs();
+                Move found = new Move(meta.boots(), watermarks, timeMs);
+                if (!otherCluster.isEmpty() && !found.hasCommonBoot()) {
+                    rejectCursor(outputs);
+                    return;
+                }
+                beginMove(found, outputs);
+            } else if (!position().journal().equals(journal)) {
+                move = null; // the publisher is too old to send an index
                 outputs.add(new Gap(EVENT, missing, 0));
-            } else if (meta.gone() > missing) {
+            } else if (meta.gone() > missing && move == null) {
                 outputs.add(new Gap(EVENT, missing, meta.gone() - 1));
             }
         }
@@ -227,15 +274,45 @@ final class EventLog {
         request.requestNext(nowS);
     }
 
+    /** Continues in another journal, and reports a gap at once if its size cannot be known. */
+    private void beginMove(Move found, List<SyncOutput> outputs) {
+        journalPosition.setCluster(otherCluster);
+        otherCluster = "";
+        move = found;
+        moveGap = new Gap(EVENT, journalPosition.delivered() + 1, 0);
+        if (move.isUncertain()) {
+            reportMoveGap(outputs);
+        }
+        move.unknown().forEach(last -> skipTo(last, outputs));
+    }
+
+    private void reportMoveGap(List<SyncOutput> outputs) {
+        if (moveGap != null) {
+            outputs.add(moveGap);
+            moveGap = null;
+        }
+    }
+
+    /** Uses the new journal in the cursor, once its later records are all new to the client. */
+    private void endMove() {
+        if (move != null && !move.isBehind()) {
+            move = null;
+        }
+    }
+
     /** Reports a gap and clears the position, because the agent has no journal. */
     private void abandonJournal(List<SyncOutput> outputs) {
         outputs.add(new Gap(EVENT, journalPosition.delivered() + 1, 0));
         journalPosition.move(null);
         sinceMs = null;
+        move = null;
     }
 
     private void endReplay(double nowS, List<SyncOutput> outputs) {
         isReplaying = false;
+        otherCluster = "";
+        moveGap = null;
+        endMove();
         request.answered();
         drain(nowS, outputs);
     }
@@ -266,7 +343,13 @@ final class EventLog {
 
     private void emit(SyncOutput.Event event, List<SyncOutput> outputs) {
         journalPosition.advance(event.record());
-        watermarks.missingBefore(event.source()).ifPresent(outputs::add);
+        if (move != null) {
+            if (move.isPast(event)) {
+                return;
+            }
+            move.takeRunsBefore(event.source()).forEach(last -> skipTo(last, outputs));
+        }
+        reportMissedBefore(event.source(), outputs);
         if (watermarks.add(event.source())) {
             outputs.add(event);
         }
@@ -278,14 +361,28 @@ final class EventLog {
      */
     private void reach(List<EventSource> sources, List<SyncOutput> outputs) {
         for (EventSource last : sources) {
-            Optional<Missed> missed =
-                    watermarks.missingBefore(
-                            new EventSource(last.address(), last.boot(), last.number() + 1));
-            missed.ifPresent(outputs::add);
-            if (watermarks.add(last) && missed.isEmpty()) {
-                skipped.add(last);
+            if (move == null || !move.isPastRun(last)) {
+                skipTo(last, outputs);
             }
         }
+    }
+
+    /** Marks the events up to this ID as seen, and reports those that were not delivered. */
+    private void skipTo(EventSource last, List<SyncOutput> outputs) {
+        EventSource next = new EventSource(last.address(), last.boot(), last.number() + 1);
+        boolean isMissed = reportMissedBefore(next, outputs);
+        if (watermarks.add(last) && !isMissed) {
+            skipped.add(last);
+        }
+    }
+
+    private boolean reportMissedBefore(EventSource source, List<SyncOutput> outputs) {
+        Optional<Missed> missed = watermarks.missingBefore(source);
+        if (missed.isPresent()) {
+            reportMoveGap(outputs);
+            outputs.add(missed.get());
+        }
+        return missed.isPresent();
     }
 
     /**

@@ -1,7 +1,12 @@
 package org.supvisors.event;
 
+import java.util.Map;
+
 /** A client's position in the agent's journal, if it has one. */
 final class JournalPosition {
+    /** The position in a cursor that is saved during a move. It matches no journal. */
+    private static final SyncMessage.Position MOVING = new SyncMessage.Position("moving", 0);
+
     /** The journal ID and the record after which to resume, or null if they are unknown. */
     private SyncMessage.Position position;
 
@@ -11,10 +16,52 @@ final class JournalPosition {
      */
     private long delivered;
 
+    /** The publisher's time at the position, or 0 if it is unknown. */
+    private long timeMs;
+
+    private String cluster = "";
+
     /** Starts at the cursor, or without a position if the cursor is null. */
     JournalPosition(Cursor cursor) {
         position = cursor == null ? null : cursor.position();
         delivered = cursor == null ? 0 : cursor.delivered();
+        if (cursor != null) {
+            timeMs = cursor.timeMs();
+            cluster = cursor.cluster();
+        }
+    }
+
+    JournalPosition copy() {
+        JournalPosition copy = new JournalPosition(null);
+        copy.position = position;
+        copy.delivered = delivered;
+        copy.timeMs = timeMs;
+        copy.cluster = cluster;
+        return copy;
+    }
+
+    /** Returns the position to save during a move that began at this time. */
+    JournalPosition duringMove(long beginMs) {
+        return new JournalPosition(new Cursor(MOVING, 0, Map.of(), beginMs, cluster));
+    }
+
+    long timeMs() {
+        return timeMs;
+    }
+
+    String cluster() {
+        return cluster;
+    }
+
+    /** Sets the ID of the cluster, unless it is empty. */
+    void setCluster(String id) {
+        cluster = id.isEmpty() ? cluster : id;
+    }
+
+    /** Sets the position, and the publisher's time at that record unless it is 0. */
+    void move(SyncMessage.Position next, long atMs) {
+        timeMs = atMs > 0 ? atMs : timeMs;
+        move(next);
     }
 
     SyncMessage.Position position() {
@@ -45,13 +92,15 @@ final class JournalPosition {
 
     /** Marks this record and all earlier ones as delivered. A null record number is ignored. */
     void advance(Long record) {
-        if (position != null && record != null) {
+        if (position != null && record != null && !position.equals(MOVING)) {
             delivered = Math.max(delivered, record);
         }
     }
 
     /** Returns the cursor for this position, or null without a position. */
     Cursor cursor(HighWatermarks watermarks) {
-        return position == null ? null : new Cursor(position, delivered, watermarks.runs());
+        return position == null
+                ? null
+                : new Cursor(position, delivered, watermarks.runs(), timeMs, cluster);
     }
 }

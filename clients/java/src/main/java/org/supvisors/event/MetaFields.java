@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.TreeMap;
 
 /**
  * Reads the values of a dialect 2 JSON object other than a message body. Unknown keys are ignored
@@ -84,6 +85,22 @@ final class MetaFields {
         throw errors.of(key + " is not a string: " + values.get(key));
     }
 
+    String textOrEmpty(String key) throws WireException {
+        return values.containsKey(key) ? text(key) : "";
+    }
+
+    String identityOrEmpty(String key) throws WireException {
+        return values.containsKey(key) ? identity(key) : "";
+    }
+
+    /** Returns the boolean under a key, or false if the key is missing. */
+    boolean flag(String key) throws WireException {
+        if (values.getOrDefault(key, false) instanceof Boolean flag) {
+            return flag;
+        }
+        throw errors.of(key + " is not a boolean: " + values.get(key));
+    }
+
     String identity(String key) throws WireException {
         String text = text(key);
         if (!Topics.isIdentity(text)) {
@@ -143,6 +160,36 @@ final class MetaFields {
         return found;
     }
 
+    /** Returns the index of a journal in the order of the hosts, or null if the key is missing. */
+    Map<String, List<SyncMessage.Boot>> bootsOrNull(String key) throws WireException {
+        if (!values.containsKey(key)) {
+            return null;
+        }
+        MetaFields hosts = object(key);
+        Map<String, List<SyncMessage.Boot>> found = new TreeMap<>(Names.ORDER);
+        for (String address : hosts.values.keySet()) {
+            List<SyncMessage.Boot> runs = new ArrayList<>();
+            for (Object run : hosts.items(address)) {
+                runs.add(boot(key, run));
+            }
+            found.put(address, runs);
+        }
+        return found;
+    }
+
+    private SyncMessage.Boot boot(String key, Object value) throws WireException {
+        if (value instanceof List<?> items
+                && items.size() == 4
+                && items.get(0) instanceof String id) {
+            return new SyncMessage.Boot(
+                    id,
+                    asNumber(key, items.get(1)),
+                    asNumber(key, items.get(2)),
+                    asNumber(key, items.get(3)));
+        }
+        throw errors.of(key + " has a run that is not a boot ID and three numbers: " + value);
+    }
+
     Map<String, Long> seqs(String key) throws WireException {
         MetaFields seqs = object(key);
         Map<String, Long> found = new HashMap<>();
@@ -164,8 +211,10 @@ final class MetaFields {
                 facts.codeOrNull("exit_code"),
                 facts.codeOrNull("signal"),
                 facts.numberOrNull("run_time_ms"),
-                facts.values.containsKey("spawn_error") ? facts.text("spawn_error") : "",
+                facts.textOrEmpty("spawn_error"),
                 facts.values.containsKey("restarts") ? facts.number("restarts") : 0,
-                facts.values.containsKey("reason") ? facts.text("reason") : "");
+                facts.textOrEmpty("reason"),
+                facts.textOrEmpty("cause"),
+                facts.textOrEmpty("previous_address"));
     }
 }

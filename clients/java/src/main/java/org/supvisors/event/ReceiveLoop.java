@@ -16,6 +16,9 @@ final class ReceiveLoop {
         /** Called before each wait for a message, so at least every {@link JeroMq#POLL_MS}. */
         void poll(JeroMq socket);
 
+        /** Called when a wait has ended without a message. */
+        default void idle() {}
+
         /** Called for each message. */
         void receive(List<byte[]> frames);
     }
@@ -69,6 +72,8 @@ final class ReceiveLoop {
                 List<byte[]> frames = socket.receive();
                 if (frames != null) {
                     work.receive(frames);
+                } else {
+                    work.idle();
                 }
             } catch (ZMQException error) {
                 if (isStopped || isEnd(error)) {

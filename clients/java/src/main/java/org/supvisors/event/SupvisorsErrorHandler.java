@@ -27,4 +27,12 @@ public interface SupvisorsErrorHandler {
     default void onListenerError(RuntimeException error) {
         System.getLogger("org.supvisors.event").log(Level.WARNING, "the listener failed", error);
     }
+
+    /**
+     * Called when the cursor of a {@link SupvisorsSyncSubscriber} belongs to another cluster. The
+     * subscriber then stops, and its method {@code run} throws the same exception.
+     *
+     * @param error the exception
+     */
+    default void onCursorError(CursorException error) {}
 }

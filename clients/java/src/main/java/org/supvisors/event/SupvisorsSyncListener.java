@@ -25,6 +25,25 @@ public interface SupvisorsSyncListener extends SupvisorsEventListener {
     default void onRemoved(String application, String process) {}
 
     /**
+     * Called when nothing has confirmed the cluster state for five seconds, for example because the
+     * agent does not respond. The state may be out of date until {@link #onCurrent} is called.
+     */
+    default void onStale() {}
+
+    /** Called when the subscriber has caught up after {@link #onStale}. */
+    default void onCurrent() {}
+
+    /**
+     * Called when a process was lost with its host, whose supervisord could not report its end.
+     *
+     * @param event the process, with the lost host and the state FATAL
+     * @param source the unique ID of this record
+     * @param facts the cause and its description
+     */
+    default void onLost(
+            SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {}
+
+    /**
      * Called when published messages were lost and cannot be recovered.
      *
      * @param gap the range of lost messages

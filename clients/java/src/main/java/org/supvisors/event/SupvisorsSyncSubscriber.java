@@ -1,5 +1,6 @@
 package org.supvisors.event;
 
+import java.lang.System.Logger.Level;
 import java.math.BigInteger;
 import java.security.SecureRandom;
 import java.time.Instant;
@@ -36,6 +37,8 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     private Instant since;
     private JournalPosition journalPosition = new JournalPosition(null);
     private HighWatermarks watermarks = new HighWatermarks(Map.of());
+    private volatile boolean isStale;
+    private boolean isCursorHeld;
     private volatile SupvisorsSyncListener listener = new SupvisorsSyncListener() {};
     private volatile SupvisorsErrorHandler errorHandler = new SupvisorsErrorHandler() {};
 
@@ -142,9 +145,15 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         return cluster;
     }
 
+    /** {@return whether the cluster state may be out of date; see the listener's {@code onStale}} */
+    public boolean isStale() {
+        return isStale;
+    }
+
     /**
      * Returns the position from which a later run can resume. During a call of the listener, this
-     * is already the position after the current event.
+     * is already the position after the current event. Once the listener has thrown an exception
+     * for an event, the position stays before that event.
      *
      * @return the cursor, or empty before the first snapshot or if the agent has no journal
      */
@@ -159,6 +168,7 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
      *
      * @throws IllegalStateException if the subscriber is running or has already run, or if a replay
      *     was requested without the header {@link EventHeader#EVENT}
+     * @throws CursorException if the cursor belongs to another cluster
      */
     @Override
     public void run() {
@@ -209,7 +219,13 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
             if (socket == null) {
                 socket = opened;
                 perform(machine.start(nowS()));
-            } else if (machine.deadlineS() <= nowS()) {
+            }
+        }
+
+        /** Runs the timer only when no message waits, so that a slow listener is not stale. */
+        @Override
+        public void idle() {
+            if (machine.wakeAtS() <= nowS()) {
                 perform(machine.wake(nowS()));
             }
         }
@@ -238,12 +254,38 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
                 }
             }
             if (pending.isEmpty()) {
-                moveCursor(Optional.empty(), true);
+                moveCursor(null, null, true);
             }
             for (int i = 0; i < pending.size(); i++) {
-                SyncOutput output = pending.get(i);
-                moveCursor(Optional.of(output), i == pending.size() - 1);
-                Callbacks.call(() -> call(output), errorHandler);
+                deliver(pending.get(i), i == pending.size() - 1);
+            }
+        }
+
+        private void deliver(SyncOutput output, boolean isLast) {
+            if (output instanceof SyncOutput.ForeignCursor) {
+                CursorException error =
+                        new CursorException("the saved position belongs to another cluster", null);
+                Callbacks.call(() -> errorHandler.onCursorError(error));
+                throw error;
+            }
+            EventSource source = null;
+            Long record = null;
+            if (output instanceof SyncOutput.Event event) {
+                source = event.source();
+                record = event.record();
+            } else if (output instanceof Missed missed) {
+                source = new EventSource(missed.address(), missed.boot(), missed.last());
+            }
+            JournalPosition before = journalPosition.copy();
+            watermarks.checkpoint();
+            moveCursor(source, record, isLast);
+            try {
+                call(output);
+            } catch (RuntimeException error) {
+                if (source != null) {
+                    holdCursor(before);
+                }
+                Callbacks.call(() -> errorHandler.onListenerError(error));
             }
         }
 
@@ -251,25 +293,41 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
          * Advances the cursor past one output. The state machine is already past the whole batch,
          * so its position is adopted only with the last output.
          */
-        private void moveCursor(Optional<SyncOutput> output, boolean isLast) {
+        private void moveCursor(EventSource source, Long record, boolean isLast) {
+            List<EventSource> skipped = isLast ? machine.drainSkipped() : List.of();
             synchronized (cursorLock) {
-                if (output.isPresent() && output.get() instanceof SyncOutput.Event event) {
-                    watermarks.add(event.source());
-                    journalPosition.advance(event.record());
-                } else if (output.isPresent() && output.get() instanceof Missed missed) {
-                    watermarks.add(
-                            new EventSource(missed.address(), missed.boot(), missed.last()));
+                if (isCursorHeld) {
+                    return;
                 }
+                if (source != null) {
+                    watermarks.add(source);
+                    journalPosition.advance(record);
+                }
+                skipped.forEach(watermarks::add);
                 if (isLast) {
-                    journalPosition.move(machine.position());
-                    journalPosition.advance(machine.delivered());
-                    machine.drainSkipped().forEach(watermarks::add);
+                    journalPosition = machine.place();
                 }
             }
         }
 
+        /** Moves the cursor back before the current event, and leaves it there. */
+        private void holdCursor(JournalPosition before) {
+            synchronized (cursorLock) {
+                if (isCursorHeld) {
+                    return;
+                }
+                isCursorHeld = true;
+                journalPosition = before;
+                watermarks.rollBack();
+            }
+            System.getLogger("org.supvisors.event")
+                    .log(Level.WARNING, "the cursor stays before the event whose listener failed");
+        }
+
         private void call(SyncOutput output) {
-            if (output instanceof SyncOutput.Event event) {
+            if (output instanceof SyncOutput.Event event && event.isLoss()) {
+                listener.onLost(event.body(), event.source(), Optional.ofNullable(event.facts()));
+            } else if (output instanceof SyncOutput.Event event) {
                 listener.onProcessEvent(
                         event.body(), event.source(), Optional.ofNullable(event.facts()));
             } else if (output instanceof SyncOutput.Status status
@@ -283,6 +341,12 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
                 listener.onGap(gap);
             } else if (output instanceof Missed missed) {
                 listener.onMissed(missed);
+            } else if (output instanceof SyncOutput.Stale) {
+                isStale = true;
+                listener.onStale();
+            } else if (output instanceof SyncOutput.Current) {
+                isStale = false;
+                listener.onCurrent();
             } else {
                 listener.onJoined(cluster);
             }

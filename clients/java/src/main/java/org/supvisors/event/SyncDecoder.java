@@ -111,20 +111,23 @@ final class SyncDecoder {
                 fields.number("t"),
                 fields.seqs("seqs"),
                 fields.positionOrNull("journal"),
-                fields.sources("sources"));
+                fields.sources("sources"),
+                fields.identityOrEmpty("cluster"),
+                fields.flag("stale"));
     }
 
     private SyncMessage.PageMeta pageMeta() throws WireException {
         MetaFields fields = second();
-        fields.number("t");
         SyncMessage.PageMeta meta =
                 new SyncMessage.PageMeta(
                         fields.identity("stream"),
+                        fields.number("t"),
                         fields.positionOrNull("journal"),
                         fields.numberOrNull("next"),
                         fields.numberOrNull("live_from"),
                         fields.numberOrNull("gone"),
-                        fields.sources("sources"));
+                        fields.sources("sources"),
+                        fields.bootsOrNull("boots"));
         int ends = 0;
         for (String end : List.of("next", "live_from", "gone")) {
             ends += fields.has(end) ? 1 : 0;

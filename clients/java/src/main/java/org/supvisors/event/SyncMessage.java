@@ -22,23 +22,30 @@ sealed interface SyncMessage {
 
     /**
      * The publisher's sequence numbers at one instant. {@code sources} has, for each host in name
-     * order, the last event that was published or is lost for good.
+     * order, the last event that was published or is lost for good. {@code cluster} may be empty.
      */
     record Positions(
             String stream,
             long timeMs,
             Map<String, Long> seqs,
             Position journal,
-            List<EventSource> sources) {}
+            List<EventSource> sources,
+            String cluster,
+            boolean isStale) {}
+
+    /** A run of a supervisord in a journal's index: its last event, and its last record. */
+    record Boot(String id, long last, long timeMs, long record) {}
 
     /** Second frame of a page; one of next, liveFrom and gone is not null. */
     record PageMeta(
             String stream,
+            long timeMs,
             Position journal,
             Long next,
             Long liveFrom,
             Long gone,
-            List<EventSource> sources) {}
+            List<EventSource> sources,
+            Map<String, List<Boot>> boots) {}
 
     /** A process event read from the journal. */
     record Entry(long seq, SyncOutput.Event event) {}

@@ -8,6 +8,9 @@ sealed interface SyncOutput
                 SyncOutput.Status,
                 SyncOutput.Event,
                 SyncOutput.Removed,
+                SyncOutput.Stale,
+                SyncOutput.Current,
+                SyncOutput.ForeignCursor,
                 Gap,
                 Missed {
 
@@ -19,6 +22,15 @@ sealed interface SyncOutput
 
     /** The client has received the complete cluster state for the first time. */
     record Joined() implements SyncOutput {}
+
+    /** The cluster state may be out of date. */
+    record Stale() implements SyncOutput {}
+
+    /** The client has caught up after {@link Stale}. */
+    record Current() implements SyncOutput {}
+
+    /** The initial cursor belongs to another cluster. */
+    record ForeignCursor() implements SyncOutput {}
 
     /** A status has changed and is already in the cluster state. {@code facts} may be null. */
     record Status(SupvisorsMessage body, ProcessFacts facts, long timeMs) implements SyncOutput {}
@@ -33,7 +45,12 @@ sealed interface SyncOutput
             ProcessFacts facts,
             long timeMs,
             Long record)
-            implements SyncOutput {}
+            implements SyncOutput {
+        /** Returns whether this is the record of a process that was lost with its host. */
+        boolean isLoss() {
+            return HighWatermarks.isLoss(source.address());
+        }
+    }
 
     /** An application or a process was removed. {@code process} is empty for an application. */
     record Removed(String application, String process) implements SyncOutput {}

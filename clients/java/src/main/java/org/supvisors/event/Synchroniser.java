@@ -16,6 +16,11 @@ final class Synchroniser {
     /** The number of finished streams to remember, so that their late messages are ignored. */
     private static final int OLD_STREAMS_MAX = 8;
 
+    /** The state is stale after this long without a message that confirms it. */
+    private static final double STALE_S = 5;
+
+    private static final double NEVER = Double.POSITIVE_INFINITY;
+
     private final String client;
     private final List<EventHeader> headers;
     private final RetryingRequest snapshot;
@@ -26,6 +31,9 @@ final class Synchroniser {
     private final boolean hasEvents;
     private final Deque<String> oldStreams = new ArrayDeque<>();
     private String stream = "";
+    private double staleAtS = NEVER;
+    private boolean isStale;
+    private boolean isPublisherStale;
 
     /**
      * Creates the state machine for a new connection.
@@ -53,7 +61,12 @@ final class Synchroniser {
         hasEvents = headers.contains(EventHeader.EVENT);
     }
 
-    /** Returns the time at which to call {@link #wake}, or infinity if no request is pending. */
+    /** Returns the time at which to call {@link #wake} if no message is waiting, or infinity. */
+    double wakeAtS() {
+        return Math.min(deadlineS(), staleAtS);
+    }
+
+    /** Returns the time at which the next request is sent, or infinity if none is pending. */
     double deadlineS() {
         return Math.min(snapshot.dueS(), replay.dueS());
     }
@@ -62,12 +75,9 @@ final class Synchroniser {
         return events.cursor();
     }
 
-    SyncMessage.Position position() {
-        return events.position();
-    }
-
-    long delivered() {
-        return events.delivered();
+    /** Returns the cursor without its event numbers. */
+    JournalPosition place() {
+        return events.place();
     }
 
     /**
@@ -108,9 +118,33 @@ final class Synchroniser {
                 enter(nowS, message.stream(), outputs);
             }
             handle(nowS, message, outputs);
+            confirm(nowS, message, outputs);
         }
         outputs.addAll(wake(nowS));
         return outputs;
+    }
+
+    /** Postpones or ends the stale state, if the statuses are complete after a message. */
+    private void confirm(double nowS, SyncMessage message, List<SyncOutput> outputs) {
+        if (message instanceof SyncMessage.Heartbeat heartbeat) {
+            isPublisherStale = heartbeat.positions().isStale();
+        } else if (message instanceof SyncMessage.Snapshot answer) {
+            isPublisherStale = answer.positions().isStale();
+        }
+        if (!statuses.hasJoined() || isStale && events.isReplaying()) {
+            return;
+        }
+        if (snapshot.isOpen() || isPublisherStale) {
+            if (staleAtS == NEVER && !isStale) {
+                staleAtS = nowS; // the very first snapshot is stale
+            }
+            return;
+        }
+        staleAtS = nowS + STALE_S;
+        if (isStale) {
+            isStale = false;
+            outputs.add(new SyncOutput.Current());
+        }
     }
 
     /** Returns false for a response that does not match the current request. */
@@ -123,7 +157,7 @@ final class Synchroniser {
                 || page.topic().equals(replay.topic()) && replay.isOpen();
     }
 
-    /** Sends or retries the requests that are due. It is safe to call at any time. */
+    /** Sends or retries the requests that are due, and checks whether the state is stale. */
     List<SyncOutput> wake(double nowS) {
         List<SyncOutput> outputs = new ArrayList<>();
         if (snapshot.dueS() <= nowS) {
@@ -135,6 +169,11 @@ final class Synchroniser {
             String before = replay.topic();
             replay.send(nowS, slot -> events.wanted(client, slot));
             swap(before, replay.topic(), outputs);
+        }
+        if (staleAtS <= nowS) {
+            staleAtS = NEVER;
+            isStale = true;
+            outputs.add(new SyncOutput.Stale());
         }
         return outputs;
     }

@@ -11,7 +11,7 @@ class JournalPositionTest {
     private static final HighWatermarks WATERMARKS = new HighWatermarks(Map.of());
 
     private final JournalPosition position =
-            new JournalPosition(new Cursor(at("j", 10), 14, Map.of()));
+            new JournalPosition(new Cursor(at("j", 10), 14, Map.of(), 0, ""));
 
     private static SyncMessage.Position at(String journal, long seq) {
         return new SyncMessage.Position(journal, seq);

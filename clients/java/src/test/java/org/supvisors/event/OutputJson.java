@@ -21,13 +21,19 @@ final class OutputJson {
             delivered.put("unsubscribe", request.topic());
         } else if (output instanceof SyncOutput.Joined) {
             delivered.put("joined", true);
+        } else if (output instanceof SyncOutput.Stale) {
+            delivered.put("stale", true);
+        } else if (output instanceof SyncOutput.Current) {
+            delivered.put("current", true);
+        } else if (output instanceof SyncOutput.ForeignCursor) {
+            delivered.put("foreign_cursor", true);
         } else if (output instanceof SyncOutput.Status status) {
             delivered.put("status", status.body().getHeader().getText());
             delivered.put("body", status.body().asMap());
             delivered.put("facts", facts(status.facts()));
             delivered.put("t", status.timeMs());
         } else if (output instanceof SyncOutput.Event event) {
-            delivered.put("event", event.body().asMap());
+            delivered.put(event.isLoss() ? "lost" : "event", event.body().asMap());
             delivered.put("id", source(event.source()));
             delivered.put("facts", facts(event.facts()));
             delivered.put("t", event.timeMs());
@@ -64,6 +70,8 @@ final class OutputJson {
         delivered.put("spawn_error", facts.spawnError());
         delivered.put("restarts", facts.restarts());
         delivered.put("reason", facts.reason());
+        delivered.put("cause", facts.cause());
+        delivered.put("previous_address", facts.previousAddress());
         return delivered;
     }
 

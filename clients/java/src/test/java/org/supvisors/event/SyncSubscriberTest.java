@@ -17,6 +17,8 @@ import org.zeromq.ZMQ;
 class SyncSubscriberTest {
     private final ZMQ.Context context = ZMQ.context(1);
     private final Recorder recorder = new Recorder();
+    private static final long FAILING_EVENT = 101;
+
     private Publisher publisher;
     private SupvisorsSyncSubscriber subscriber;
 
@@ -40,6 +42,9 @@ class SyncSubscriberTest {
             recorder.record(
                     "event " + source.number() + ", cursor "
                             + subscriber.getCursor().map(Cursor::encode));
+            if (source.number() == FAILING_EVENT) {
+                throw new IllegalStateException("no");
+            }
         }
 
         @Override
@@ -81,7 +86,7 @@ class SyncSubscriberTest {
     }
 
     private void join() {
-        join("{\"journal\":\"j\",\"seq\":7,\"high\":{}}");
+        join("{\"journal\":\"j\",\"seq\":7,\"high\":{},\"t\":1}");
     }
 
     /** Joins, and checks that the cursor is available as soon as onJoined is called. */
@@ -122,7 +127,7 @@ class SyncSubscriberTest {
 
     private static String cursor(long seq, long number, String more) {
         return "{\"journal\":\"j\",\"seq\":" + seq + ",\"high\":{\"alpha\":[[\"b\"," + number
-                + "]]}" + more + "}";
+                + "]]}" + more + ",\"t\":1}";
     }
 
     private static String eventTold(long number, String cursor) {
@@ -171,6 +176,20 @@ class SyncSubscriberTest {
     }
 
     @Test
+    void cursorStaysBeforeAnEventWhoseListenerHasFailed() {
+        join();
+        publisher.send("\u0001event", meta(8, id(100) + ",\"record\":8"), Bodies.EVENT);
+        publisher.send("\u0001event", meta(9, id(101) + ",\"record\":9"), Bodies.EVENT);
+        publisher.send("\u0001beat", positions(4, 9));
+        publisher.send("\u0001event", meta(10, id(102) + ",\"record\":10"), Bodies.EVENT);
+        String before = cursor(7, 100, ",\"told\":8");
+        assertEquals(eventTold(100, before), recorder.next());
+        assertEquals(eventTold(101, cursor(7, 101, ",\"told\":9")), recorder.next());
+        assertEquals("listener failed: no", recorder.next());
+        assertEquals(eventTold(102, before), recorder.next());
+    }
+
+    @Test
     void setSinceReplacesTheCursor() {
         subscriber.setCursor(Cursor.decode(cursor(5, 1, "")));
         subscriber.setSince(Instant.EPOCH);
@@ -208,7 +227,7 @@ class SyncSubscriberTest {
     @Test
     void rejectsInvalidSettings() {
         assertThrows(IllegalArgumentException.class, () -> subscriber.setHeaders(List.of()));
-        assertThrows(IllegalArgumentException.class, () -> Cursor.decode("{}"));
+        assertThrows(CursorException.class, () -> Cursor.decode("{}"));
         String negative = cursor(5, 1, ",\"told\":-1");
         assertThrows(IllegalArgumentException.class, () -> Cursor.decode(negative));
         Instant before = Instant.EPOCH.minusMillis(1);

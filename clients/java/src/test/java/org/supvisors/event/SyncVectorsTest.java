@@ -96,18 +96,35 @@ class SyncVectorsTest {
         found.put("seqs", positions.seqs());
         found.put("journal", position(positions.journal()));
         found.put("sources", sources(positions.sources()));
+        if (!positions.cluster().isEmpty()) {
+            found.put("cluster", positions.cluster());
+        }
+        if (positions.isStale()) {
+            found.put("stale", true);
+        }
         return found;
     }
 
     private static Map<String, Object> pageMeta(SyncMessage.PageMeta meta) {
         Map<String, Object> found = head(meta.stream());
-        found.put("t", 1_700_000_000_000L);
+        found.put("t", meta.timeMs());
         found.put("journal", position(meta.journal()));
         found.put("next", meta.next());
         found.put("live_from", meta.liveFrom());
         found.put("gone", meta.gone());
         found.put("sources", sources(meta.sources()));
+        if (meta.boots() != null) {
+            Map<String, Object> boots = new LinkedHashMap<>();
+            meta.boots().forEach((address, runs) -> boots.put(address, runs(runs)));
+            found.put("boots", boots);
+        }
         return found;
+    }
+
+    private static List<?> runs(List<SyncMessage.Boot> runs) {
+        return runs.stream()
+                .map(run -> List.<Object>of(run.id(), run.last(), run.timeMs(), run.record()))
+                .toList();
     }
 
     private static Map<String, Object> sources(List<EventSource> sources) {

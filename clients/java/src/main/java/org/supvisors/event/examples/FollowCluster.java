@@ -128,8 +128,32 @@ public final class FollowCluster implements SupvisorsSyncListener {
     @Override
     public void onProcessEvent(
             SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {
+        printEvent("event", event, source, facts);
+    }
+
+    @Override
+    public void onLost(
+            SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {
+        printEvent("lost", event, source, facts);
+    }
+
+    @Override
+    public void onStale() {
+        print(Map.of("stale", true));
+    }
+
+    @Override
+    public void onCurrent() {
+        print(Map.of("current", true));
+    }
+
+    private void printEvent(
+            String kind,
+            SupvisorsProcessEvent event,
+            EventSource source,
+            Optional<ProcessFacts> facts) {
         Map<String, Object> line = new LinkedHashMap<>();
-        line.put("event", event.asMap());
+        line.put(kind, event.asMap());
         line.put("id", List.of(source.address(), source.boot(), source.number()));
         line.put("facts", facts.map(FollowCluster::asMap).orElse(null));
         print(line);
@@ -181,6 +205,8 @@ public final class FollowCluster implements SupvisorsSyncListener {
         map.put("spawn_error", facts.spawnError());
         map.put("restarts", facts.restarts());
         map.put("reason", facts.reason());
+        map.put("cause", facts.cause());
+        map.put("previous_address", facts.previousAddress());
         return map;
     }
 
