@@ -23,6 +23,7 @@ import pytest
 from supvisors.api.roles import Role
 from supvisors.client import Event, connect
 from supvisors.storage.tokens import TokenStore, new_token
+from supvisors.web.feed.messages import parse_id
 from tests.clients.followers import Follower, Followers
 from tests.clients.test_three_live import commands_of_all
 from tests.live.cluster import EVERY_S, LONG, Cluster, now, pause
@@ -31,7 +32,7 @@ from tests.live.managed import managed, programs, received_bodies, wait_copies
 from tests.live.nats_setup import nats_options, servers, wait_lease
 from tests.ports import free_port
 from tests.soak.processes import Id, Reader
-from tests.web.harness import Caller
+from tests.web.harness import Caller, until
 
 pytestmark = pytest.mark.slow
 
@@ -227,6 +228,25 @@ def test_supervisorctl_stop_on_a_member_applies_to_the_whole_cluster(
 
 
 @pytest.mark.needs("java", "cpp")
+def test_http_stream_of_a_member_has_live_events_and_resumes_from_the_journal(
+    running: tuple[Cluster, Caller],
+) -> None:
+    hosts, http = running
+    http.wait_ready()
+    with http.stream("events?header=event&process=ntp&address=far") as messages:
+        next(messages)
+        hosts.by_name["far"].ctl("restart", "ntp")
+        stop = until(messages, "event", state=0)[-1]
+        until(messages, "event", state=20)
+    journal_only = parse_id(stop["id"])._replace(stream="other")
+    with http.stream(f"events?header=event&process=ntp&after={journal_only}") as messages:
+        resumed = until(messages, "event", state=20)
+    assert [each["data"]["body"]["state"] for each in resumed if each["event"] == "event"] == [
+        10,
+        20,
+    ]
+
+
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     running: tuple[Cluster, Caller], tmp_path: Path
 ) -> None:
@@ -324,6 +344,8 @@ def test_without_a_director_a_member_shows_the_last_known_state_and_why(
         hosts.by_name["desk"].rpc().supvisors.stop_application("shop", True)
 
     check_last_known(hosts, http, began)
+    with http.stream() as messages:
+        until(messages, "stale")
     saved = hosts.directory / "desk/state/last_known.json"
     wait_for(lambda: saved.exists() and "far" in saved.read_text(), hosts.logs)
     restarted = now()

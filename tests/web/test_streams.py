@@ -27,7 +27,7 @@ def test_server_sent_events_have_the_documented_format(host: Host) -> None:
         assert response.headers["content-type"] == "text/event-stream"
         text = b"".join(response.readline() for _ in range(6)).decode()
     form = re.fullmatch(
-        r"retry: 1000\n\nevent: snapshot\nid: \w+-\d+~\S+-\d+\ndata: (.*)\n\n", text
+        r"retry: 1000\n\nevent: snapshot\nid: \w+-\d+~\S+-\d+~[0-9a-f.]+\ndata: (.*)\n\n", text
     )
     assert form is not None
     snapshot = json.loads(form[1])

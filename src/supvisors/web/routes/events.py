@@ -106,7 +106,9 @@ class EventRoutes:
                     if t_ms > until_ms:
                         return entries, None
                     scanned += 1
-                    entries += [(t_ms, _item(message))] if selected.filter.passes(message) else []
+                    # The history entries already include the processes of a lost host.
+                    if message.event != "lost" and selected.filter.passes(message):
+                        entries.append((t_ms, _item(message)))
                     if message.id is not None and (len(entries) >= limit or scanned >= SCANNED_MAX):
                         return entries, (message.id, max(t_ms, since_ms - 1))
         return entries, None
