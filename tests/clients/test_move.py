@@ -78,3 +78,5 @@ def test_clients_report_a_frozen_agent_and_resume_on_another_host(
     followers.wait(lambda: all(("mark", "host_lost") in log.losses for log in logs), "the loss")
     for log in logs:
         assert (len(log.ids), log.gaps, log.missed) == (len(set(log.ids)), [], [])
+    hosts.received["beta"].wait("address", address_name="alpha", statename="SILENT")
+    assert hosts.received["beta"].bodies("event", name="mark", state=200) == []  # dialect 1

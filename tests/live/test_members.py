@@ -326,6 +326,11 @@ def check_last_known(hosts: Cluster, http: Caller, since: float) -> None:
     wait_for(lambda: all(each in http.get("/metrics").body for each in series), hosts.logs)
 
 
+def wait_stale(http: Caller) -> None:
+    with http.stream() as messages:
+        until(messages, "stale")
+
+
 def test_without_a_director_a_member_shows_the_last_known_state_and_why(
     running: tuple[Cluster, Caller],
 ) -> None:
@@ -344,8 +349,7 @@ def test_without_a_director_a_member_shows_the_last_known_state_and_why(
         hosts.by_name["desk"].rpc().supvisors.stop_application("shop", True)
 
     check_last_known(hosts, http, began)
-    with http.stream() as messages:
-        until(messages, "stale")
+    wait_stale(http)
     saved = hosts.directory / "desk/state/last_known.json"
     wait_for(lambda: saved.exists() and "far" in saved.read_text(), hosts.logs)
     restarted = now()

@@ -204,7 +204,7 @@ MUTANTS: Final = (
     mutant(
         "a member without a director is current",
         "synchroniser",
-        "message.positions.stale is True",
+        "positions.stale is True",
         "False",
     ),
     mutant(

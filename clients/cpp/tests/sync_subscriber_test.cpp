@@ -226,7 +226,7 @@ TEST_CASE("another client can resume from the cursor after the last returned eve
     }
     REQUIRE(cursor);
     CHECK(of_cursor(cursor) ==
-          json::parse(R"({"journal": "j1", "seq": 0, "high": {"alpha": [["b1", 1]]}, "told": 1})"));
+          json::parse(R"({"journal": "j1", "seq": 0, "high": {"alpha": [["b1", 1]]}, "told": 1, "t": 1})"));
     Wish wish;
     wish.cursor = Cursor::decode(cursor->encode());
     SyncSubscriber subscriber(options_for(agent), wish);

@@ -141,6 +141,8 @@ class SyncSession:
         Raises:
             CursorError: the initial cursor belongs to another cluster.
         """
+        if not self._waiting:
+            return None
         self._take_checkpoints()
         _advance(self._delivered, self._taken)
         self._taken = ()
@@ -156,7 +158,8 @@ class SyncSession:
         self._taken = (self._waiting.popleft(),)
         # Also apply the checkpoints that follow this item. A client that saves its cursor on
         # `Joined` or on a gap then neither misses later events nor receives the gap again.
-        self._take_checkpoints()
+        if self._waiting:
+            self._take_checkpoints()
         return item
 
     def _take_checkpoints(self) -> None:

@@ -13,6 +13,7 @@ from supvisors.core.protocol.outputs import (
     MonitorProbes,
     ProbeTarget,
     Publish,
+    PublishLoss,
 )
 from supvisors.core.state.process import LostHostState
 from supvisors.domain.model import ProcessState as S
@@ -60,6 +61,16 @@ def test_follower_waits_for_the_master_to_declare_a_loss() -> None:
     assert it.process().state is S.FATAL
 
 
+def test_follower_publishes_a_loss_once_even_if_a_second_record_arrives() -> None:
+    it = follower()
+    it.peers["gamma"].heartbeats = False
+    lost = loss_of(it, "gamma")
+    for record in (lost, replace(lost, at_ns=lost.at_ns + 1)):
+        it.handle_input(it.peers["beta"].got(record))
+        it.seconds(1)
+    assert of(PublishLoss, it.outputs) == [PublishLoss(lost)]
+
+
 def test_loss_record_is_ignored_after_a_newer_heartbeat_from_the_host() -> None:
     it = follower()
     it.handle_input(it.peers["beta"].got(loss_of(it, "gamma", heartbeat=1)))
@@ -83,6 +94,7 @@ def test_processes_are_shown_stopped_after_a_supervisord_leave_notice() -> None:
     it.handle_input(it.peers["beta"].ticked(1, leaving="supervisord"))
     (record,) = of(AppendRecord, it.outputs)
     assert record.record.left
+    assert of(PublishLoss, it.outputs) == []
     assert it.process().state is S.STOPPED
 
 

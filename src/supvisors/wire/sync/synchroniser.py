@@ -188,7 +188,9 @@ class Synchroniser:
             return self.wake(now)
         outputs = self._change_stream(now, stream) if stream != self._stream else []
         outputs += self._dispatch(now, message)
-        return outputs + self._confirm(now, message) + self.wake(now)
+        if self._confirm(now):
+            outputs.append(Current())
+        return outputs + self.wake(now)
 
     def wake(self, now: float) -> list[Output]:
         """Return the subscription changes for requests that are due, and `Stale` if that is due."""
@@ -197,7 +199,8 @@ class Synchroniser:
             outputs += _replace_subscription(*self._snapshot.send(now, self._snapshot_topic))
         if self._replay.due is not None and self._replay.due <= now:
             outputs += _replace_subscription(*self._replay.send(now, self._replay_topic))
-        outputs += self.check_stale(now)
+        if self._stale_at is not None and self._stale_at <= now:
+            outputs += self.check_stale(now)
         return outputs
 
     def check_stale(self, now: float) -> list[Stale]:
@@ -208,20 +211,18 @@ class Synchroniser:
         self.is_stale = True
         return [Stale()]
 
-    def _confirm(self, now: float, message: Message) -> list[Output]:
-        """Postpone `Stale` or return `Current`, if the statuses are complete after a message."""
-        if isinstance(message, (HeartbeatMessage, SnapshotMessage)):
-            self._is_publisher_stale = message.positions.stale is True
+    def _confirm(self, now: float) -> bool:
+        """Postpone `Stale` if the statuses are complete; return whether they were stale."""
         if not self._statuses.has_joined or (self.is_stale and self._events.is_replaying):
-            return []
+            return False
         if self._snapshot.due is not None or self._is_publisher_stale:
             if self._stale_at is None and not self.is_stale:  # the very first snapshot is stale
                 self._stale_at = now
-            return []
+            return False
         self._stale_at = now + STALE_S
         was_stale = self.is_stale
         self.is_stale = False
-        return [Current()] if was_stale else []
+        return was_stale
 
     def _is_expected(self, message: Message) -> bool:
         """Return False for a response that does not match the current request."""
@@ -267,6 +268,7 @@ class Synchroniser:
                 ]
 
     def _compare(self, now: float, positions: Positions) -> list[Output]:
+        self._is_publisher_stale = positions.stale is True
         joined = self._statuses.has_joined
         return self._events.compare(now, positions) if self._has_events and joined else []
 
