@@ -226,7 +226,7 @@ TEST_CASE("another client can resume from the cursor after the last returned eve
     }
     REQUIRE(cursor);
     CHECK(of_cursor(cursor) ==
-          json::parse(R"({"journal": "j1", "seq": 0, "high": {"alpha": [["b1", 1]]}, "told": 1})"));
+          json::parse(R"({"journal": "j1", "seq": 0, "high": {"alpha": [["b1", 1]]}, "told": 1, "t": 1})"));
     Wish wish;
     wish.cursor = Cursor::decode(cursor->encode());
     SyncSubscriber subscriber(options_for(agent), wish);
@@ -287,4 +287,18 @@ TEST_CASE("a synchronised subscriber can be moved") {
     agent.answer_snapshot(agent.asked("snap|"), json::array());
     CHECK(next(second) == joined);
     CHECK_FALSE(second.receive(0ms));
+}
+
+TEST_CASE("the previous cursor precedes the last returned event") {
+    Agent agent("s1");
+    SyncSubscriber subscriber(options_for(agent));
+    agent.answer_snapshot(agent.asked("snap|"), json::array());
+    CHECK(next(subscriber).contains("joined"));
+    agent.publish_event("p1");
+    agent.publish_event("p2");
+    CHECK(next(subscriber)["id"][2] == 1);
+    const json first = of_cursor(subscriber.cursor());
+    CHECK(next(subscriber)["id"][2] == 2);
+    CHECK(of_cursor(subscriber.previous_cursor()) == first);
+    CHECK(of_cursor(subscriber.cursor()) != first);
 }
