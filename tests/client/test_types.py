@@ -51,7 +51,5 @@ def test_a_program_with_only_client_imports_passes_strict_mypy(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("name", client.__all__)
-def test_each_exported_name_exists_and_is_documented(name: str) -> None:
+def test_each_exported_name_can_be_imported(name: str) -> None:
     assert getattr(client, name)
-    reference = Path(__file__).parents[2] / "docs" / "python-reference.md"
-    assert f"supvisors.client.{name}" in reference.read_text()

@@ -30,7 +30,6 @@ from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.domain.model import ProcessStatus
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Missed
-from supvisors.wire.sync.watermarks import Cursor
 from tests.soak.source import SOCKET_BYTES
 
 
@@ -111,19 +110,26 @@ def commands() -> Generator[str, None, None]:
 
 
 class Saver(SupvisorsEventInterface):
-    """Saves events. The callbacks receive no event ID, so it derives the ID from the cursor."""
+    """Saves events. No callback may print, because stdout carries the responses."""
 
     def __init__(self, context: zmq.Context[Any], port: int, file: File) -> None:
         self.awake = threading.Event()
         self.awake.set()
         self._file = file
-        self._had = highest_numbers(file.cursor)
         logger = logging.Logger("reader")
         super().__init__(context, port, logger, synchronised=True, cursor=file.cursor)
 
     def on_snapshot(self, cluster: Cluster) -> None:
-        self._had = highest_numbers(self.cursor)
         self._file.save(self.cursor, joined=True)
+
+    def on_stale(self) -> None:
+        self.awake.wait()
+
+    def on_current(self) -> None:
+        self.awake.wait()
+
+    def on_lost(self, data: dict[str, Any]) -> None:
+        self.awake.wait()
 
     def on_supvisors_status(self, data: dict[str, Any]) -> None:
         self.awake.wait()
@@ -142,12 +148,7 @@ class Saver(SupvisorsEventInterface):
 
     def on_process_event(self, data: dict[str, Any]) -> None:
         self.awake.wait()
-        cursor = self.cursor
-        had = self._had
-        self._had = highest_numbers(cursor)
-        ((address, boot),) = (key for key in self._had if had.get(key) != self._had[key])
-        source = address, boot, self._had[address, boot]
-        self._file.save(cursor, id=source)
+        self._file.save(self.cursor, id=self.event_id)
 
     def on_gap(self, header: str, first: int, last: int) -> None:
         self.awake.wait()
@@ -155,14 +156,7 @@ class Saver(SupvisorsEventInterface):
 
     def on_missed(self, address: str, boot: str, first: int, last: int) -> None:
         self.awake.wait()
-        self._had = highest_numbers(self.cursor)
         self._file.save(self.cursor, missed=[address, boot, first, last])
-
-
-def highest_numbers(cursor: str | None) -> dict[tuple[str, str], int]:
-    """Return a cursor's highest event number for each host and incarnation."""
-    high = Cursor.decode(cursor).high if cursor is not None else {}
-    return {(name, boot): seq for name, boots in high.items() for boot, seq in boots}
 
 
 def listen(port: int, file: File) -> None:
