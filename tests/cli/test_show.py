@@ -16,6 +16,7 @@ from supvisors.domain.model import (
     ApplicationStatus,
     Body,
     ProcessEvent,
+    ProcessFacts,
     ProcessState,
     ProcessStatus,
     SupvisorsState,
@@ -114,3 +115,9 @@ def test_control_characters_in_a_name_are_escaped() -> None:
     body = ProcessStatus("web", "\x1b[2J[red]nginx\n", ProcessState.RUNNING)
     assert "web:\N{SYMBOL FOR ESCAPE}[2J[red]nginx\N{SYMBOL FOR LINE FEED}" in shown(*encode(body))
     assert "\x1b" not in shown(b"\x1b[2J", b"")
+
+
+def test_line_of_a_crash_names_the_signal() -> None:
+    event = ProcessEvent("shop", "web", ProcessState.EXITED, False, 0, 0, "alpha")
+    facts = ProcessFacts(signal=9, reason="it was killed by signal 9", cause="crash")
+    assert line(event, "12:00", facts).plain.endswith(facts.reason)

@@ -14,12 +14,11 @@ from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
 from supvisors.journal.pages import Deliver, reraise
 from supvisors.journal.records import CorruptJournalError
 from supvisors.system.log import Log
+from supvisors.wire.dialect2 import Source
 from supvisors.wire.sync.watermarks import HighWatermarks
 
 #: The errors that `Journal()` raises if the disk is currently unusable.
 OPEN_ERRORS: Final = (OSError, sqlite3.Error, CorruptJournalError)
-
-Source = tuple[str, str, int]
 
 
 class _Buffered(NamedTuple):

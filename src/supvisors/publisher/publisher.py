@@ -41,6 +41,7 @@ from supvisors.wire.dialect2 import (
     PageMeta,
     Position,
     Positions,
+    Source,
     encode_heartbeat,
     encode_live,
     encode_page,
@@ -66,7 +67,6 @@ READ_INPUT_EVERY: Final = 16
 #: because a client may miss a heartbeat, or be busy with a replay.
 POSITION_REPEATS: Final = 10
 
-Source = tuple[str, str, int]
 #: Stores an event, given its POSIX time in ms and its encoded body. Returns its sequence number in
 #: the journal, or None if that is unknown.
 StoreEvent = Callable[[int, bytes], int | None]

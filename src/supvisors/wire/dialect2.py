@@ -26,6 +26,8 @@ Version = Annotated[int, msgspec.Meta(ge=VERSION, le=VERSION)]
 #: The unique ID of a process event, which is the same on every publisher: the address, the boot ID
 #: of its supervisord, and a number that counts the events of that boot from 1, without gaps.
 SourceId = tuple[str, str, Number]
+#: The same for values that need no validation.
+Source = tuple[str, str, int]
 #: For each address, the boot ID of its supervisord and the number of its last event that was either
 #: published or lost for good.
 Sources = dict[str, tuple[str, Number]]

@@ -136,7 +136,9 @@ def _print_json(notification: Status | Event) -> None:
 
 def _line_printer() -> Emit:
     console = EventConsole()
-    return lambda notification: console.print(line(notification.body, clock_text()))
+    return lambda notification: console.print(
+        line(notification.body, clock_text(), notification.facts)
+    )
 
 
 def _past_line_printer() -> Emit:
@@ -144,7 +146,7 @@ def _past_line_printer() -> Emit:
     console = EventConsole()
 
     def emit(notification: Status | Event) -> None:
-        console.print(line(notification.body, date_text(notification.t)))
+        console.print(line(notification.body, date_text(notification.t), notification.facts))
 
     return emit
 
@@ -159,9 +161,9 @@ def _show_past_with_history(query: EventQuery, conf: str | None, about: Sequence
 
     def emit(notification: Status | Event) -> None:
         history_printer.before(notification.t)
-        console.print(line(notification.body, date_text(notification.t)))
+        console.print(line(notification.body, date_text(notification.t), notification.facts))
 
-    status = show_events(query, emit)
+    status = show_events(query, emit, shows_losses=False)  # the history lists them
     with suppress_broken_pipe():
         history_printer.before(math.inf)
     return status

@@ -57,13 +57,13 @@ class EventQuery:
     seconds: float | None
 
 
-def show_events(query: EventQuery, emit: Emit) -> int:
-    """Show the events, oldest first; return the exit status."""
+def show_events(query: EventQuery, emit: Emit, *, shows_losses: bool = True) -> int:
+    """Show the events, oldest first, and the processes that were lost; return the exit status."""
     probe = EventPortProbe(query.host, query.port, query.curve)
 
     async def show() -> None:
         async with open_stream(_connected(query), probe) as stream:
-            await _print_stream(stream, query, emit)
+            await _print_stream(stream, query, emit, shows_losses)
 
     try:
         return streaming(show, query.seconds, probe)
@@ -73,7 +73,9 @@ def show_events(query: EventQuery, emit: Emit) -> int:
         ) from error
 
 
-async def _print_stream(stream: EventStream, query: EventQuery, emit: Emit) -> None:
+async def _print_stream(
+    stream: EventStream, query: EventQuery, emit: Emit, shows_losses: bool
+) -> None:
     silence = f"connected to {query.host}:{query.port}; no matching event has arrived yet"
     notice = asyncio.get_running_loop().call_later(HINT_DELAY_S, print_notice, silence)
     shown = 0
@@ -83,7 +85,8 @@ async def _print_stream(stream: EventStream, query: EventQuery, emit: Emit) -> N
         if stream.refused > malformed:
             malformed = stream.refused
             print_notice(f"malformed messages were skipped ({malformed} so far)")
-        shown += _show(notification, emit)
+        if shows_losses or not isinstance(notification, Lost):
+            shown += _show(notification, emit)
         if shown == query.count:
             return
         await asyncio.sleep(0)  # a flood of events must not delay Ctrl-C or --seconds

@@ -16,8 +16,10 @@ from supvisors.domain.model import (
     AlarmStatus,
     ApplicationStatus,
     Body,
+    CauseCode,
     HealthStatus,
     ProcessEvent,
+    ProcessFacts,
     ProcessStatus,
     SupvisorsStatus,
     namespec,
@@ -44,10 +46,12 @@ def show(console: Console, frames: Sequence[bytes]) -> None:
         console.print(line(body, clock_text()))
 
 
-def line(body: Body, clock: str) -> Text:
+def line(body: Body, clock: str, facts: ProcessFacts | None = None) -> Text:
     """Format an event in columns: the time `clock`, message type, subject, state and details."""
     subject = _subject(body)
     details = _details(body)
+    if isinstance(body, ProcessEvent) and facts is not None and facts.cause == CauseCode.CRASH:
+        details += f": {facts.reason}"
     style = BAD if _is_failure(body) else STYLES.get(body.state.name, BUSY)
     return Text.assemble(
         (f"{clock}  ", QUIET),

@@ -10,7 +10,7 @@ import zlib
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from supvisors.wire.dialect2 import Boots
+from supvisors.wire.dialect2 import Boots, Source
 
 MARKS_MAX: Final = 8
 #: How much earlier than the previous host this host may have published an event, by their clocks.
@@ -21,8 +21,6 @@ _RUN_DIGITS: Final = 10
 PLACE_PATTERN: Final = (
     rf"[0-9a-f]{{0,32}}\.[0-9a-f]{{1,13}}(?:\.[0-9a-f]{{11,24}}){{0,{MARKS_MAX}}}"
 )
-
-Source = tuple[str, str, int]
 
 
 class Place(NamedTuple):

@@ -13,9 +13,9 @@ from typing import Final
 from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamId, StreamMessage, message_of
-from supvisors.web.feed.place import MARGIN_MS, Source
+from supvisors.web.feed.place import MARGIN_MS
 from supvisors.web.problems import HttpError
-from supvisors.wire.dialect2 import LOST_SUFFIX, Boots
+from supvisors.wire.dialect2 import LOST_SUFFIX, Boots, Source
 from supvisors.wire.sync.outputs import Event, Gap, Lost, Missed, Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import MOVING, Cursor

@@ -22,10 +22,11 @@ from supvisors.wire.dialect2 import (
     PageMeta,
     Positions,
     RecordMessage,
+    Source,
     Sources,
 )
 from supvisors.wire.requests import ANY_JOURNAL
-from supvisors.wire.sync.move import Move, Source
+from supvisors.wire.sync.move import Move
 from supvisors.wire.sync.outputs import Event, ForeignCursor, Gap, Lost, Missed, Output
 from supvisors.wire.sync.retry import RetryingRequest
 from supvisors.wire.sync.watermarks import (

@@ -9,11 +9,9 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from supvisors.wire.dialect2 import LOST_SUFFIX, Boot, Boots
+from supvisors.wire.dialect2 import LOST_SUFFIX, Boot, Boots, Source
 from supvisors.wire.sync.outputs import Event, Lost
 from supvisors.wire.sync.watermarks import HighWatermarks
-
-Source = tuple[str, str, int]
 
 
 class Move:
