@@ -38,7 +38,7 @@ def report(score: Scorecard, sources: Mapping[str, Path], rounds: int) -> None:
     samples: dict[str, list[dict[str, float]]] = {name: [] for name in sources}
     for _ in range(rounds):
         for name, root in sources.items():
-            command = [root / ".venv/bin/python", "-c", Path(__file__).read_text()]
+            command = [f"{root}/.venv/bin/python", "-c", Path(__file__).read_text()]
             samples[name].append(json.loads(subprocess.check_output(command, cwd=root)))
     row("Measure", *sources)
     row(*["---"] * (1 + len(sources)))

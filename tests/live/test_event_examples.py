@@ -32,7 +32,7 @@ VARIABLE: Final = ("remote_time", "local_time", "last_event_time", "now", "pid")
 @contextmanager
 def running(example: str, output: Path, *arguments: object) -> Iterator[None]:
     """Run an example, and kill it as a power cut would."""
-    command = [sys.executable, ROOT / "examples" / example, *map(str, arguments)]
+    command = [sys.executable, f"{ROOT}/examples/{example}", *map(str, arguments)]
     with output.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
         try:
             yield
@@ -47,7 +47,7 @@ def query(database: Path, statement: str) -> list[tuple[Any, ...]]:
         return connection.execute(statement).fetchall() if tables.fetchone() == (4,) else []
 
 
-def wait_for_rows(database: Path, expected: list[tuple[str, ...]]) -> None:
+def wait_for_rows(database: Path, expected: list[tuple[str, str, str, str]]) -> None:
     statement = f"SELECT host, state, cause, previous_host FROM events WHERE process = '{WEB}'"
     wait_for(
         lambda: query(database, statement) == expected, lambda: str(query(database, statement))
