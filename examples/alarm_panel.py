@@ -2,8 +2,8 @@
 
 Usage: alarm_panel.py [PORT]
 
-The panel is green only if it knows that all is well: it has a current state, from a host that has
-a master, and no application has an alarm.
+The panel is green only if it knows that all is well: it has a current state, no application has an
+alarm, and the cluster is in operation. A host without a master shows INITIALIZATION instead.
 """
 
 import asyncio
@@ -23,8 +23,8 @@ def summary(stream: EventStream) -> str:
     if cluster.alarms:
         alarms = sorted(cluster.alarms.items())
         return "RED: " + ", ".join(f"{name} is {alarm.state.name}" for name, alarm in alarms)
-    if cluster.supvisors.state is SupvisorsState.INITIALIZATION:
-        return "GREY: this host has no master"
+    if cluster.supvisors.state not in (SupvisorsState.OPERATION, SupvisorsState.CONCILIATION):
+        return f"GREY: the cluster is in {cluster.supvisors.state.name}"
     return "GREEN"
 
 

@@ -10,7 +10,7 @@ from supvisors.core.explain.health import MASTER_WAIT_S, assess_health
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import Publish
-from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel
+from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
 from tests.core.executing import ExecutingCluster
@@ -32,7 +32,7 @@ def exits(cluster: ExecutingCluster, facts: ExitFacts, *, again: bool) -> None:
         "web",
         S.EXITED,
         wall_ns=tap.wall_ns() + tap.seq,
-        expected=facts.code == 0,
+        expected=facts.code in (0, 2),
         again=again,
         exit_facts=facts,
     )
@@ -64,12 +64,28 @@ def test_crashed_service_is_down_until_it_is_ready_again(by_supervisor: bool) ->
     assert alarms.states() == ["DOWN", "HEALTHY"]
 
 
-def test_worker_that_exits_normally_and_is_restarted_raises_no_alarm() -> None:
-    alarms = watched(MOVING)
-    exits(alarms.cluster, ExitFacts(code=0, run_time_ms=5000), again=True)
-    alarms.cluster.report_states(WEB, "gamma", S.STARTING)
+@pytest.mark.parametrize(
+    ("rule", "code", "states"), [(MOVING, 0, []), (MOVING, 2, []), (SERVICE, 0, ["DOWN"])]
+)
+def test_restart_after_an_expected_exit_raises_an_alarm_only_for_a_server(
+    rule: ProcessRule, code: int, states: list[str]
+) -> None:
+    alarms = ready_service() if rule.readiness else watched(rule)
+    exits(alarms.cluster, ExitFacts(code=code, run_time_ms=5000), again=True)
+    tap = alarms.cluster.nodes["gamma"].tap
+    change = tap.change("shop", "web", S.STARTING, wall_ns=tap.wall_ns() + tap.seq, restarts=1)
+    alarms.cluster.handle_input("gamma", change)
     alarms.seconds(8)
-    assert alarms.states() == []
+    assert alarms.states() == states
+
+
+def test_service_is_down_until_it_is_ready_after_a_quick_reboot_of_its_host() -> None:
+    alarms = watched(replace(SERVICE, addresses=("gamma",)))
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.PASSED)
+    alarms.cluster.nodes["gamma"].tap.reboot("second")
+    alarms.restart_agent("gamma")
+    alarms.seconds(20)
+    assert alarms.states() == ["DOWN"]
 
 
 @pytest.mark.parametrize("action", ["restart", "reload"])

@@ -20,9 +20,11 @@ def ended(
     state: ProcessState = ProcessState.EXITED,
     cause: str = "crash",
     run_time_ms: int = 2000,
+    age_s: int = 0,
 ) -> Publish:
+    now_s = time.time_ns() // 1_000_000_000 - age_s
     facts = ProcessFacts(None, 9, run_time_ms, reason="it was killed by signal 9", cause=cause)
-    return Publish(ProcessEvent("shop", name, state, True, 5, 0, host), (host, "b", 1), facts)
+    return Publish(ProcessEvent("shop", name, state, True, now_s, 0, host), (host, "b", 1), facts)
 
 
 def lines(history: SystemHistory) -> list[str]:
@@ -90,3 +92,10 @@ def test_crashes_of_many_programs_evict_no_other_entries(tmp_path: Path) -> None
         assert len(found) == HISTORY_ENTRIES_MAX + 1
         assert found[0].kind == "master"
     harness.close()
+
+
+def test_crash_that_is_fetched_late_has_the_time_at_which_it_happened() -> None:
+    history = SystemHistory(None)
+    history.add_crash(ended(age_s=600))
+    (entry,) = history.since(0)
+    assert 599 < time.time() - entry.t_ms / 1000 < 660

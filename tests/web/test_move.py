@@ -88,3 +88,12 @@ def test_message_id_stays_short_and_covers_the_latest_hosts() -> None:
     text = f"0123456789-100000~0123456789abcdef-1000000~{place}"
     assert len(text) < 200
     assert list(filter(parse_id(text).place.includes, sources)) == sources[-MARKS_MAX:]
+
+
+def test_place_of_a_client_does_not_fall_back_to_that_of_a_server_that_is_behind() -> None:
+    client = Place("c", 1).after(("alpha", "a", 55), 10)
+    server = Place("c", 1).after(("alpha", "a", 50), 5).after(("beta", "b", 7), 11)
+    merged = client.merged(server, is_new=True)
+    assert merged.includes(("alpha", "a", 55))
+    assert merged.includes(("beta", "b", 7))
+    assert not merged.includes(("alpha", "a", 56))

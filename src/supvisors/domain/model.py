@@ -275,8 +275,9 @@ class ProcessInfo:
             text = ended.spawn_error or ("it was not spawned" if is_start else "it exited")
         if is_start:
             return ProcessCause(CauseCode.CRASH, f"failed to start: {text}")
-        # A worker with `autorestart = true` may exit after a number of jobs.
-        may_exit = self.again or not rule.keeps_running or rule.is_one_shot(self.kind)
+        # A worker with `autorestart = true` may exit after a number of jobs, unlike a server.
+        is_recycled = self.again and rule.readiness is None
+        may_exit = is_recycled or not rule.keeps_running or rule.is_one_shot(self.kind)
         has_completed = self.expected and may_exit
         return ProcessCause(CauseCode.COMPLETED if has_completed else CauseCode.CRASH, text)
 

@@ -29,6 +29,8 @@ REPEAT_GAP_MS: Final = 15 * 60_000
 LOOP_GAP_MS: Final = 3_600_000
 #: The same after a run of less than `STABLE_S`, before which the master may pause for a day.
 PAUSED_LOOP_GAP_MS: Final = 48 * 3_600_000
+#: An event that is this old was fetched after an outage, so its own time in seconds is better.
+FETCHED_AFTER_MS: Final = 3000
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,16 +173,18 @@ class SystemHistory:
         # FATAL follows the BACKOFF of the same crash.
         if facts is None or facts.cause != CauseCode.CRASH or event.state is ProcessState.FATAL:
             return
-        now_ms = time.time_ns() // NS_PER_MS
+        at_ms = time.time_ns() // NS_PER_MS
+        if at_ms > event.now_s * 1000 + FETCHED_AFTER_MS:
+            at_ms = event.now_s * 1000
         name = namespec(event.group, event.name)
         last = self._entries.last_crashes.get((name, event.address))
         was_brief = (facts.run_time_ms or 0) < STABLE_S * 1000
         gap_ms = PAUSED_LOOP_GAP_MS if was_brief else LOOP_GAP_MS
-        loop = 1, now_ms
-        if last is not None and now_ms < last.t_ms + gap_ms:
+        loop = 1, at_ms
+        if last is not None and at_ms < last.t_ms + gap_ms:
             loop = last.crashes + 1, last.first_ms
         why = facts.reason[:LENGTH_MAX]
-        self._append(HistoryEntry.of_crashes(now_ms, name, why, event.address, *loop))
+        self._append(HistoryEntry.of_crashes(at_ms, name, why, event.address, *loop))
 
     def _append(self, entry: HistoryEntry) -> None:
         self._entries.append(entry)

@@ -185,7 +185,9 @@ class FeedFollower:
                 found = (page.safe, (records,) if records else (), page.next, page.gone, page.boots)
                 response(PageRead(page.identity, *found) if page.identity is not None else None)
 
-        if source is not None:
+        # This host's own journal lacks the events of other hosts, which the client would give up.
+        is_elsewhere = source is OWN and after and self.safe and after[0] != self.safe[0]
+        if source is not None and not is_elsewhere:
             self._request(source.name, as_json(ReplayPage(after, since_ms)), on_response)
 
     def close(self) -> None:

@@ -46,6 +46,7 @@ from supvisors.domain.model import (
     HealthLevel,
     HealthState,
     ProcessInfo,
+    ProcessRule,
     ProcessState,
 )
 from supvisors.domain.notice import Notice, with_details
@@ -68,8 +69,11 @@ _REPAIRS: Final = frozenset(
         CauseKind.FAILURE_RESTARTS_APPLICATION,
     }
 )
-#: `autorestart` also follows the normal exit of a worker.
-_AFTER_FAILURES: Final = _REPAIRS - {CauseKind.AUTORESTART}
+#: The causes of a start that ends an outage. `autorestart` also follows a worker's normal exit.
+_AFTER_OUTAGES: Final = (_REPAIRS - {CauseKind.AUTORESTART}) | {
+    CauseKind.COLD_START,
+    CauseKind.HOST_RETURNED,
+}
 _UNREADY: Final = (HealthState.WAITING, HealthState.LATE)
 _UNWANTED: Final = frozenset({State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED})
 _QUIT: Final = "it has exited with an expected code, but it is required and not a wait_exit job"
@@ -183,8 +187,9 @@ class ProcessDiagnosis:
             run = outcome.slot.active_run
             if run is not None and run.address == address.name:
                 reported = outcome.slot.reported(run)
-                is_repair = run.cause.kind in _AFTER_FAILURES and not outcome.slot.is_ready(run)
-                return is_repair or bool(reported and reported.failures) or _follows_crash(info)
+                is_repair = run.cause.kind in _AFTER_OUTAGES and not outcome.slot.is_ready(run)
+                has_failed = reported is not None and reported.failures > 0
+                return is_repair or has_failed or _follows_crash(info, process.rule)
         return False
 
     def _serving_pools(self, application: str) -> set[str]:
@@ -647,10 +652,14 @@ def _may_be_starting(process: Process) -> bool:
     return process.managed and bool(process.health or process.running_count < len(process.alive))
 
 
-def _follows_crash(info: ProcessInfo) -> bool:
-    """Return whether Supervisor restarts, or has restarted, a process that ended abnormally."""
+def _follows_crash(info: ProcessInfo, rule: ProcessRule) -> bool:
+    """Return whether Supervisor restarts a process for a failure that its host has not counted.
+
+    A host counts only the unexpected exits of services. A server that is killed may exit with 0.
+    """
     is_restarted = info.again or (info.restarts > 0 and info.state is not ProcessState.STOPPING)
-    return is_restarted and info.exit is not None and info.exit.code != 0
+    is_abnormal = not rule.is_restarted and info.exit is not None and info.exit.code != 0
+    return is_restarted and (is_abnormal or rule.readiness is not None)
 
 
 def _is_only_retrying(outcomes: Sequence[Outcome]) -> bool:

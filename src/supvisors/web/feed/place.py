@@ -52,6 +52,17 @@ class Place(NamedTuple):
         others = [each for each in self.marks if not each.startswith(address)]
         return Place(self.cluster, max(self.t, t), (mark, *others[: MARKS_MAX - 1]))
 
+    def merged(self, other: Place, *, is_new: bool) -> Place:
+        """Return this place with the marks that only the other place has.
+
+        Args:
+            is_new: the client has just received the event that led to the other place.
+        """
+        marks: dict[str, str] = {}
+        for mark in (*other.marks[:is_new], *self.marks, *other.marks):
+            marks.setdefault(mark[:_ADDRESS_DIGITS], mark)
+        return Place(other.cluster, max(self.t, other.t), tuple(marks.values())[:MARKS_MAX])
+
     def includes_last_event_of(self, other: Place) -> bool:
         """Return whether a mark of this place covers the event that led to the other place."""
         if not self.marks or not other.marks:

@@ -46,9 +46,9 @@ class FeedReader:
         self._ring = feed.ring
         self._request = request
         self._position: StreamId | None = None
-        #: The events that the client has from a replay or another host, either of which may have
-        #: been ahead of the ring.
-        self._received = request.after.place if request.after is not None else Place()
+        #: The place in the last message that was read from the ring. The client's own place is
+        #: further if a replay or another host was ahead of the ring.
+        self._ring_place: Place | None = None
         #: The smallest lag so far, in messages and bytes. Lag is measured against it, because a
         #: client that resumes starts far behind.
         self._smallest_lag = (limits.RING_MESSAGES_MAX, limits.RING_BYTES_MAX)
@@ -128,7 +128,6 @@ class FeedReader:
                 present = []
         assert replay.position is not None, "a replay that is over knows its place"
         self._position = StreamId(head.stream, head.number, *replay.position[2:])
-        self._received = self._position.place
         yield [HEARTBEAT.at(self._position)]
 
     async def _live(self) -> list[StreamMessage]:
@@ -147,12 +146,18 @@ class FeedReader:
                 NO_ID != position.journal == before.journal and position.record <= before.record
             )
             if is_replayed and position.record < before.record:
-                position = position._replace(record=before.record, place=before.place)
-            self._position = position
-            if message.event in JOURNALED and (
+                position = position._replace(record=before.record)
+            is_event = message.event in JOURNALED
+            is_in_step = before.place == self._ring_place
+            self._ring_place = position.place
+            is_repeated = is_event and (
                 (is_replayed and self._feed.has_record_numbers)
-                or self._received.includes_last_event_of(message.id.place)
-            ):
-                continue
-            batch.append(message if position is message.id else message.at(position))
+                or (not is_in_step and before.place.includes_last_event_of(position.place))
+            )
+            if not is_in_step:
+                place = before.place.merged(position.place, is_new=is_event and not is_repeated)
+                position = position._replace(place=place)
+            self._position = position
+            if not is_repeated:
+                batch.append(message if position == message.id else message.at(position))
         return batch
