@@ -15,9 +15,9 @@ from typing import Any, Final
 
 import pytest
 
-from tests.live.cluster import QUICK, Cluster
+from tests.live.cluster import QUICK, Cluster, pause
 from tests.live.harness import wait_for
-from tests.live.managed import crash, managed, wait_copies
+from tests.live.managed import PLAIN, crash, managed, programs, wait_copies
 
 pytestmark = pytest.mark.slow
 
@@ -105,3 +105,25 @@ def test_panel_and_auditor_follow_a_failover(tmp_path: Path) -> None:
             wait_for_panel(panel, "GREY: no contact with the agent")
             hosts.signal_agent("beta", signal.SIGCONT)
             wait_for_panel(panel, "GREEN")
+
+
+def test_auditor_that_resumes_on_a_member_without_a_director_loses_nothing(tmp_path: Path) -> None:
+    database = tmp_path / "audit.db"
+    errors = tmp_path / "auditor.txt"
+    star = f"{QUICK}\ncluster = star\ndirectors = alpha"
+    with managed(tmp_path, "<root/>", star, programs({}), names=("alpha", "beta")) as hosts:
+        hosts.start()
+        alpha, beta = hosts.by_name["alpha"], hosts.by_name["beta"]
+        stops = "SELECT host FROM events WHERE state = 'STOPPED'"
+        with running("auditor.py", errors, database, alpha.event_port):
+            alpha.ctl("restart", PLAIN)
+            wait_for(lambda: query(database, stops) == [("alpha",)])
+        alpha.ctl("restart", PLAIN)
+        wait_for(lambda: len(hosts.received["beta"].bodies("event", name=PLAIN, state=0)) == 2)
+        hosts.signal_agent("alpha", signal.SIGSTOP)
+        wait_for(lambda: hosts.received["beta"].bodies("address", statename="SILENT"))
+        with running("auditor.py", errors, database, beta.event_port):
+            pause(3)  # the member could respond from its own journal
+            hosts.signal_agent("alpha", signal.SIGCONT)
+            wait_for(lambda: len(query(database, stops)) == 2, errors.read_text)
+        assert query(database, "SELECT * FROM gaps") == []

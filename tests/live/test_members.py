@@ -227,7 +227,6 @@ def test_supervisorctl_stop_on_a_member_applies_to_the_whole_cluster(
     wait_copies(hosts, "shop:db", ["far"])
 
 
-@pytest.mark.needs("java", "cpp")
 def test_http_stream_of_a_member_has_live_events_and_resumes_from_the_journal(
     running: tuple[Cluster, Caller],
 ) -> None:
@@ -247,6 +246,7 @@ def test_http_stream_of_a_member_has_live_events_and_resumes_from_the_journal(
     ]
 
 
+@pytest.mark.needs("java", "cpp")
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     running: tuple[Cluster, Caller], tmp_path: Path
 ) -> None:
