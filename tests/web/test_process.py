@@ -91,11 +91,12 @@ def test_the_server_returns_no_stale_data_while_the_agent_is_down(host: Host) ->
     with host.alice.stream("events?application=radio") as messages:
         next(messages)
         supervisor.stopProcess("supvisors")
-        until(messages, "summary", agent=False)
-        for path in ("status", "events", "history", "/readyz"):
-            answer = host.alice.get(path)
-            answer.assert_error(503, "agent")
-            assert answer.headers["retry-after"] == "1"
+        for kind, fields in (("summary", {"agent": False}), ("stale", {})):
+            until(messages, kind, **fields)
+            for path in ("status", "events", "history", "/readyz"):
+                answer = host.alice.get(path)
+                answer.assert_error(503, "agent")
+                assert answer.headers["retry-after"] == "1"
         assert host.alice.get("/healthz").status == 200
         assert host.anonymous.call("OPTIONS", "/readyz").status == 503
         assert (host.alice.metric("agent_up"), host.alice.metric("is_master")) == (0, None)

@@ -104,7 +104,8 @@ class Feed:
     def tick(self) -> None:
         """Detect a silent agent, and wake the readers so that they can check their timers."""
         if self._port is None:  # without a socket, the link does not run the timer
-            self._handle_notifications(self._synchroniser.check_stale(time.monotonic()))
+            for stale in self._synchroniser.check_stale(time.monotonic()):
+                self._append(message_of(stale))
         self._update_summary(self.summary)
         self.ring.wake()
 
