@@ -23,7 +23,8 @@ RULES = """
 </application></root>
 """
 SERVICES = ("shop:api", "shop:db", "shop:ip")
-PROGRAMS = programs({"shop": ("api", "db", "ip", "once")}, {"once": "echo done"})
+# Supervisor itself reports "abnormal termination" if a job exits before the start call returns.
+PROGRAMS = programs({"shop": ("api", "db", "ip", "once")}, {"once": "sleep 0.5"})
 #: A director, a console, and a member that may not send commands.
 NAMES = ("hub", "desk", "edge")
 
