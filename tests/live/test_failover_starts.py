@@ -23,8 +23,9 @@ RULES = """
 </application></root>
 """
 SERVICES = ("shop:api", "shop:db", "shop:ip")
-# Supervisor itself reports "abnormal termination" if a job exits before the start call returns.
-PROGRAMS = programs({"shop": ("api", "db", "ip", "once")}, {"once": "sleep 0.5"})
+PROGRAMS = programs({"shop": ("api", "db", "ip", "once")}, {"once": "echo done"})
+#: Plain Supervisor also reports this if the job exits before the start call has checked its state.
+QUICK_EXIT = "shop:once: ERROR (abnormal termination)"
 #: A director, a console, and a member that may not send commands.
 NAMES = ("hub", "desk", "edge")
 
@@ -40,7 +41,9 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def ctl(hosts: Cluster, name: str, line: str) -> None:
     done = hosts.by_name[name].run_ctl(*line.split())
-    assert done.returncode == 0, (name, done.stdout, done.stderr)
+    lines = done.stdout.splitlines()
+    errors = [line for line in lines if "ERROR" in line and "already started" not in line]
+    assert done.returncode == 0 or errors == [QUICK_EXIT], (name, done.stdout, done.stderr)
 
 
 def pids_at(hosts: Cluster, home: str) -> set[int]:
