@@ -127,7 +127,7 @@ def event(**changed: Any) -> dict[str, Any]:
         "cause": "a rule",
         "restarts": 2,
         "again": False,
-        "was": [10, True, 7, 9, None, "a wish", 1, True],
+        "was": [10, True, 7, 9, None, "a request", 1, True],
     }
     return {**content, **changed}
 
@@ -207,7 +207,7 @@ def test_snapshot_is_rewound_to_the_process_list_before_the_replayed_records(
         RUNNING_INFO,
         state=ProcessState.STARTING,
         exit=None,
-        why=ProcessCause(text="a wish"),
+        why=ProcessCause(text="a request"),
         restarts=1,
         again=True,
     )

@@ -111,7 +111,7 @@ class Feed:
 
     @property
     def is_stale(self) -> bool:
-        """Whether `cluster` may be out of date, as the last `stale` or `current` message says."""
+        """Whether `cluster` may be out of date: true from a `stale` message until `current`."""
         return self._synchroniser.is_stale
 
     def check_cluster(self, after: StreamId | None) -> None:
