@@ -19,7 +19,7 @@ M2 ?= $(HOME)/.m2/repository
 CHECKSUMS := $(CURDIR)/clients/java/checksums.txt
 MVN := mvn --batch-mode --quiet --file clients/java/pom.xml
 CORES := $(shell nproc)
-TEST := $(BIN)/python -m tests.runner
+TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
 .PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist lock lock-java screenshots lint-workflows setup
@@ -43,7 +43,7 @@ check: lint  ## run lint and the unit tests, which start no supervisord
 test: setup-main  ## run the unit tests and an end-to-end test of each component (eight minutes)
 	@$(TEST) --suite main $(ARGS)
 
-test-all: setup  ## run all tests that CI runs (25 minutes), or some: ARGS="tests/live -k reload"
+test-all: setup  ## run all tests that CI runs (25 minutes), or some: ARGS="tests/integration -k reload"
 	@$(TEST) $(ARGS)
 
 fmt: $(DEV)  ## regenerate code, format the sources and apply the linter's fixes
@@ -63,7 +63,7 @@ docs: $(DEV)  ## build the documentation site in build/docs; a broken link is an
 	$(BIN)/mkdocs build
 
 sim: $(DEV)  ## simulate clusters and list failures by property: SEEDS=300, or one seed: SEED=7 TRACE=1
-	@$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace),\
+	@$(BIN)/python -m tests.simulation $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace),\
 	  --seeds $(or $(SEEDS),100)) $(ARGS)
 
 deb:  ## build the Debian package in dist/ (needs Debian and python3-venv, but not root)
@@ -79,33 +79,34 @@ test-extra: setup  ## run only the tests that test-all adds to test
 	@$(TEST) --suite extra $(ARGS)
 
 test-supervisor-4.2: $(VENV_4_2)/.ready setup  ## run the tests with real supervisords on Supervisor 4.2.5
-	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.runner \
+	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.support.runner \
 	  --logs build/test-logs/supervisor-4.2 \
-	  $(or $(ARGS),tests/plugin tests/live tests/web tests/cli tests/docs)
+	  $(or $(ARGS),tests/unit/plugin tests/unit/cli tests/integration \
+	    --ignore tests/integration/clients --ignore tests/integration/ui)
 
 test-package: $(addprefix test-package-,$(DEBIAN))  ## test the release files and the tutorial on private Debian 12 and 13 hosts (needs root): DEBIAN=trixie
 
 # The tests that do not depend on the Debian release run only with the first one.
 # The package of 1.0.0 works only on Debian 12.
 test-package-%: $(DEV) setup-net setup-package dist
-	SUPVISORS_DEBIAN=$* $(BIN)/python -m tests.package.build_package
+	SUPVISORS_DEBIAN=$* $(BIN)/python -m tests.release.package.build_package
 	SUPVISORS_DEBIAN=$* SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP --numprocesses $(CORES) --dist loadfile \
-	  $(if $(filter $*,$(firstword $(DEBIAN))),,$(patsubst %,--ignore tests/package/test_%.py,dist uv)) \
-	  $(if $(filter $*,bookworm),,--ignore tests/package/test_upgrade_from_1_0.py) \
-	  tests/package $(ARGS)
+	  $(if $(filter $*,$(firstword $(DEBIAN))),,$(patsubst %,--ignore tests/release/package/test_%.py,dist uv)) \
+	  $(if $(filter $*,bookworm),,--ignore tests/release/package/test_upgrade_from_1_0.py) \
+	  tests/release/package $(ARGS)
 
 # The package is built again only if it is missing or older than its sources.
 drill: $(DEV) setup-net setup-package  ## measure the outages of a real service on three failing hosts (needs root): ARGS="pause crash"
 	@newer=$$(find src packaging requirements.lock -type f ! -name '*.pyc' \
 	  -newer dist/supvisors-ng_*.deb 2>&1); test -z "$$newer" || $(MAKE) --no-print-directory deb
-	@$(BIN)/python -m tests.drill $(ARGS)
+	@$(BIN)/python -m tests.release.drill $(ARGS)
 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)
 
 coverage: setup  ## run the tests with branch coverage, including subprocesses: ARGS="--suite main"
 	@rm -rf build/coverage
-	@$(BIN)/coverage run -m tests.runner $(ARGS); status=$$?; \
+	@$(BIN)/coverage run -m tests.support.runner $(ARGS); status=$$?; \
 	  $(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status
 
 live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with longer and more frequent faults
@@ -115,10 +116,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) firefox
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/ui tests/sim/test_topology_moves.py \
-		tests/bench tests/contract/test_flood_limit.py tests/contract/test_nats_tls.py \
-		tests/core/test_dry_run.py tests/core/test_flat_cost.py tests/web/test_cluster.py tests/fuzz \
-		-k "long or cluster or netns or nats or fleet or orchestration" $(ARGS)
+	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest --target live-long $(ARGS)
 
 soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (about two hours)
 	@sh $(SETUP) go
@@ -126,15 +124,10 @@ soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fenc
 	@sh $(SETUP) cpp
 	@sh $(SETUP) zmq41
 	@sh $(SETUP) http
-	SUPVISORS_SOAK=1 $(BIN)/pytest -rP tests/soak tests/live/test_synchronised.py \
-	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py \
-	  tests/sim/test_self_fence.py tests/live/orchestration/test_self_fence.py \
-	  tests/golden/test_exploration.py tests/sim/test_replacement.py tests/sim/test_seeds.py \
-	  tests/sim/test_reload.py tests/sim/test_clones.py tests/clients/test_three_live.py \
-	  tests/publisher/test_events.py tests/journal/test_killed.py tests/sim/test_long_failure.py $(ARGS)
+	SUPVISORS_SOAK=1 $(BIN)/pytest -rP --target soak $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
-	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
+	$(BIN)/python -m tests.stress.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
 
 fuzz-clients:  ## fuzz the decoders of the C++ client (SECONDS=600), then of the Java client (20 minutes)
 	@sh $(SETUP) cpp
@@ -151,10 +144,10 @@ fuzz-clients:  ## fuzz the decoders of the C++ client (SECONDS=600), then of the
 
 chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECONDS=600 SEED=1
 	@sh $(SETUP) net
-	$(BIN)/python -m tests.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
+	$(BIN)/python -m tests.stress.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
 
 model:  ## model-check the replication of the assignment table (needs spin and a C compiler)
-	@sh tests/model/check.sh
+	@sh tests/simulation/model/check.sh
 
 ##@ Benchmarks, releases and maintenance:
 
@@ -206,7 +199,7 @@ setup-%:
 
 # Compile the tests once here. Otherwise, in a fresh clone, every pytest worker would do it.
 setup-python: $(DEV)
-	@test -d tests/live/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
+	@test -d tests/integration/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
 
 setup-http setup-supervisor: $(DEV)
 
@@ -217,10 +210,10 @@ setup-java:
 	  echo "setup: building the Java client"; $(MVN) verify -DskipTests >/dev/null 2>&1; }; } || true
 
 setup-cpp: $(DEV)
-	@sh $(SETUP) cpp && $(BIN)/python -m tests.clients.builds release 2>/dev/null || true
+	@sh $(SETUP) cpp && $(BIN)/python -m tests.support.client.builds release 2>/dev/null || true
 
 setup-sanitizers: setup-cpp
-	@sh $(SETUP) sanitizers && $(BIN)/python -m tests.clients.builds sanitized 2>/dev/null || true
+	@sh $(SETUP) sanitizers && $(BIN)/python -m tests.support.client.builds sanitized 2>/dev/null || true
 
 # Install once, and again when a prerequisite changes. The development set-up includes the other.
 $(RUN): pyproject.toml $(SETUP)

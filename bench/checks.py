@@ -18,8 +18,8 @@ from bench.goals import Goal, Scorecard
 from bench.hosts import cpu_ns, supvisors_host, wait_until
 from bench.latency import CHILD, Callback
 from bench.table import percentiles_ms, row
-from tests.live.harness import LiveHost, wait_for
-from tests.ports import free_port
+from tests.support.live.harness import LiveHost, wait_for
+from tests.support.ports import free_port
 
 CHECK_COUNT: Final = 500
 LIVENESS_PERIOD_S: Final = 10

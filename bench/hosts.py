@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.live.harness import LiveHost, wait_for
+from tests.support.live.harness import LiveHost, wait_for
 
 #: A standard Supervisor event listener that records the arrival time of each event.
 LISTENER = """

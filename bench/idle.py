@@ -10,8 +10,8 @@ import psutil
 import supvisors
 from bench.hosts import cpu_s, pss_mib, stock_host, supvisors_host, wait_until
 from bench.table import row
-from tests.ports import free_port
-from tests.web.harness import HTTP_PROGRAM, Caller
+from tests.support.ports import free_port
+from tests.support.web.harness import HTTP_PROGRAM, Caller
 
 PROGRAM = """
 [program:idler]

@@ -17,7 +17,7 @@ from bench.hosts import TimedEvents, listener_events, stock_host, supvisors_host
 from bench.table import percentiles_ms, row
 from supvisors.client.subscriber import SupvisorsEventInterface, create_logger
 from supvisors.domain.model import ProcessState
-from tests.live.harness import LiveHost, wait_for
+from tests.support.live.harness import LiveHost, wait_for
 
 #: A child that records the time just before it exits.
 CHILD = """

@@ -13,9 +13,9 @@ from playwright.sync_api import CDPSession
 
 from bench.goals import Goal, Scorecard
 from bench.table import row
-from tests.live.managed import managed
-from tests.ui.browser import Tab, chromium, profile
-from tests.ui.shop import OPTIONS, PROGRAMS, RULES, Shop
+from tests.support.live.managed import managed
+from tests.support.ui.browser import Tab, chromium, profile
+from tests.support.ui.shop import OPTIONS, PROGRAMS, RULES, Shop
 
 MAIN_THREAD = Goal("main thread, %", 25)
 HEAP_GROWTH = Goal("log viewer: growth of the heap, %", 20)

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING
 
 from supvisors.agent import handlers
 from supvisors.agent.forked import TIMEOUT_S
-from tests.agent.handlers.contexts import STRATEGIES
-from tests.core import large
+from tests.support.agent.contexts import STRATEGIES
+from tests.support.core import large
 
 if TYPE_CHECKING:
     from supvisors.core.protocol.inputs import Input

@@ -2,7 +2,7 @@
 
     make bench ARGS=mesh            three minutes
 
-The peers are those of `tests/live/mesh.py`.
+The peers are those of `tests/support/live/mesh.py`.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from pathlib import Path
 from bench.goals import Goal, Scorecard
 from bench.hosts import cpu_s, pss_mib, wait_until
 from bench.table import row
-from tests.live.harness import LiveHost, descriptors, wait_for
-from tests.live.mesh import peers_of, running, write_mesh
+from tests.support.live.harness import LiveHost, descriptors, wait_for
+from tests.support.live.mesh import peers_of, running, write_mesh
 
 SIZE = 300
 FILES = 4096

@@ -3,8 +3,9 @@
     make bench ARGS=scale           a minute
     make bench ARGS="changes --against ../old"    three minutes
 
-One real core leads among synthetic peers with 30 managed processes each (`tests/core/large.py`).
-All times are CPU times, and include the query for the next deadline.
+One real core leads among synthetic peers with 30 managed processes each
+(`tests/support/core/large.py`). All times are CPU times, and include the query for the next
+deadline.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from bench.goals import Goal, Scorecard
 from bench.table import row
 from supvisors.agent.forked import TIMEOUT_S
 from supvisors.core.protocol.outputs import Output
-from tests.core.large import PROCESSES, LargeCluster
+from tests.support.core.large import PROCESSES, LargeCluster
 
 SIZES = (10, 100, 300, 1000, 3000)
 STEPS = (

@@ -28,8 +28,8 @@ from bench.goals import Goal, Scorecard
 from bench.hosts import cpu_s
 from bench.table import row
 from supvisors.domain.model import ProcessState
-from tests.live.harness import wait_for
-from tests.live.large_cluster import PAIR_PROGRAMS, LargeCluster, Shape, launched
+from tests.support.live.harness import wait_for
+from tests.support.live.large_cluster import PAIR_PROGRAMS, LargeCluster, Shape, launched
 
 PARTS = ("launches", "failover")
 TIMEOUT_S = 120

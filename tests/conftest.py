@@ -2,7 +2,7 @@
 
 By default Hypothesis draws the same examples in every run, so that no test fails by chance.
 `pytest --hypothesis-profile=search` draws new examples, and many more of them.
-The `needs` and `long` markers are defined in tests/runner/plugin.py.
+The `needs`, `long` and `also_in` markers are defined in tests/support/runner/plugin.py.
 """
 
 from __future__ import annotations
@@ -19,10 +19,8 @@ from pathlib import Path
 import hypothesis
 import pytest
 
-#: Folders whose tests start real programs: `make check` leaves them out.
-SLOW_FOLDERS = {"live", "docs", "ui", "web"}
+from tests.support.runner.suites import INTEGRATION
 
-TESTS = Path(__file__).parent
 _OWN_BASETEMP = pytest.StashKey[str]()
 
 # A shell lets what it runs in the background ignore Ctrl-C, and every program that a test starts
@@ -72,14 +70,20 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the tests in slow folders as slow, and run the files with slow tests first.
+    """Mark the integration tests as slow, and run the files with slow tests first.
 
-    Files are handed to workers one by one, so a long file at the end would run alone. Those in
-    `tests/clients/` come late among the slow files, when their programs have been built.
+    Files are handed to workers one by one, so a long file at the end would run alone. Those that
+    need the Java or C++ client come late among the slow files, when the clients have been built.
     """
     for item in items:
-        if item.path.is_relative_to(TESTS) and item.path.parts[len(TESTS.parts)] in SLOW_FOLDERS:
+        if item.path.is_relative_to(INTEGRATION):
             item.add_marker(pytest.mark.slow)
     long = {item.path for item in items if item.get_closest_marker("slow")}
-    items.sort(key=lambda item: (item.path not in long, item.path.parent.name == "clients"))
+    compiled = {
+        item.path
+        for item in items
+        for marker in item.iter_markers("needs")
+        if {"java", "cpp"} & set(marker.args)
+    }
+    items.sort(key=lambda item: (item.path not in long, item.path in compiled))
     gc.freeze()  # else every collection walks through thousands of tests

@@ -9,11 +9,11 @@ from pathlib import Path
 from PIL import Image
 from playwright.sync_api import BrowserContext, Locator, expect
 
-from tests.architecture.tree import ROOT
-from tests.live.harness import wait_for
-from tests.ui.browser import Tab, chromium, profile
-from tests.ui.shop import Shop
-from tests.ui.showcase import showcase
+from tests.support.live.harness import wait_for
+from tests.support.tree import ROOT
+from tests.support.ui.browser import Tab, chromium, profile
+from tests.support.ui.shop import Shop
+from tests.support.ui.showcase import showcase
 
 IMAGES = ROOT / "docs" / "images"
 #: The web UI uses the system's font, so the images would otherwise differ between machines.

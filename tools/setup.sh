@@ -23,7 +23,7 @@
 #   setup.sh dev-4.2 DIR  like dev, but in DIR and with Supervisor 4.2.5
 #
 # Debian packages are installed only if they are missing and the user is root. If a tool cannot be
-# installed, the script prints one line. tests/runner/requirements.py decides which tests can run.
+# installed, the script prints one line. tests/support/runner/requirements.py decides which tests can run.
 set -eu
 
 PYTHON=${PYTHON:-python3}
@@ -161,7 +161,7 @@ PEERS=build/peers
 
 make_gozeromq() {
     command -v go >/dev/null &&
-        go build -C tests/soak/peers/gozeromq -o "$PWD/$PEERS/gozeromq" .
+        go build -C tests/support/soak/peers/gozeromq -o "$PWD/$PEERS/gozeromq" .
 }
 
 # That pyzmq cannot be built for a Python of today, but what it brought can.

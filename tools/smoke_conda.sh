@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs tests/live/test_python_builds.py on Python builds from conda-forge. These are compiled against
+# Runs tests/integration/setup/test_python_builds.py on Python builds from conda-forge. These are compiled against
 # an old C library, so their standard library lacks names that Debian's Python has.
 #
 #   smoke_conda.sh VERSION...    a version is a number such as 3.12, or "newest"
@@ -27,7 +27,7 @@ smoke() {
     # shellcheck disable=SC2086
     "$prefix/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
         --root-user-action=ignore --editable '.[all]' $tools &&
-        "$prefix/bin/python" -m pytest -q tests/live/test_python_builds.py
+        "$prefix/bin/python" -m pytest -q tests/integration/setup/test_python_builds.py
 }
 
 failed=

@@ -58,7 +58,7 @@ jobs:
       - run: make ${{ matrix.target }}
         env:
           # The recipes run only on the Python version of Debian 12.
-          ARGS: ${{ matrix.python != '3.11' && '--ignore=tests/docs/test_recipes.py' || '' }}
+          ARGS: ${{ matrix.python != '3.11' && '--ignore=tests/integration/docs/test_recipes.py' || '' }}
 
   supervisor-4-2:
     name: test-supervisor-4.2

@@ -4,7 +4,7 @@
 
   <groupId>org.supvisors</groupId>
   <artifactId>supvisors-client</artifactId>
-  <!-- The version of the Python package: tests/clients/test_java.py compares them. -->
+  <!-- The version of the Python package: tests/integration/clients/test_java.py compares them. -->
   <version>3.0.0.dev0</version>
   <name>Supvisors event client</name>
   <description>Receives the events that Supvisors publishes.</description>
@@ -23,7 +23,7 @@
 
     <jeromq.version>0.6.0</jeromq.version>
     <!-- The version that the specification of the event interface names: only its jar is used,
-         by the tests that run the client on it (tests/clients/test_java.py). -->
+         by the tests that run the client on it (tests/integration/clients/test_java.py). -->
     <jeromq.oldest>0.3.6</jeromq.oldest>
     <!-- Streaming only, without dependencies of its own, Apache-2.0 as we are, with many releases
          a year. It refuses by itself nearly all that JSON forbids; the rest is in StrictJson. -->

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from tests.architecture.tree import MADE
+from tests.support.tree import MADE
 
 #: Built-ins that would give the core I/O, raw bytes, or values that differ from run to run.
 UNKNOWN_TO_CORE = frozenset(

@@ -7,7 +7,7 @@ import ast
 import pytest
 
 from supvisors import utils
-from tests.architecture.tree import PACKAGE
+from tests.support.tree import PACKAGE
 
 UTILS = {
     "SUPVISORS_STATUS_HEADER": "supvisors",

@@ -13,7 +13,7 @@ from tests.architecture.imports import (
     row_of,
 )
 from tests.architecture.rules import UNKNOWN_TO_CORE, impurities
-from tests.architecture.tree import packages, sources
+from tests.support.tree import packages, sources
 
 #: Modules that are loaded from outside the package, and what loads them.
 ENTRIES = {

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 
 from packaging.requirements import Requirement
 
-from tests.architecture.tree import ROOT
+from tests.support.tree import ROOT
 from tools.sbom import sbom
 
 CURE = "run 'make lock'"

@@ -16,7 +16,7 @@ from tests.architecture.rules import (
     unknown_words,
     unnamed,
 )
-from tests.architecture.tree import PACKAGE, ROOT, packages, sources
+from tests.support.tree import PACKAGE, ROOT, packages, sources
 
 MAP = ROOT / "ARCHITECTURE.md"
 INTERNALS = ROOT / "docs" / "internals"

@@ -7,11 +7,11 @@ import subprocess
 import sys
 import tomllib
 from importlib.metadata import packages_distributions
-from pathlib import Path
 
 import pytest
 
 from tests.architecture.imports import ALLOWED
+from tests.support.tree import ROOT
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_a_process_starts_without_the_modules_that_it_may_never_use(
 
 
 def test_the_libraries_that_the_agent_imports_late_are_installed_without_extras() -> None:
-    project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     required = {re.split("[<>=]", each)[0] for each in project["dependencies"]}
     distributions = packages_distributions()
     libraries = {name for row in ("agent", "rules", "system") for name in ALLOWED[row].libraries}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.architecture.rules import leftovers, machine_paths, registries
-from tests.architecture.tree import texts
+from tests.support.tree import texts
 
 #: Here the rules and their bad samples are written.
 OURS = "tests/architecture/"

@@ -1,4 +1,4 @@
-// Tests of the log viewer's logic. The browser tests are in tests/ui/test_texts.py.
+// Tests of the log viewer's logic. The browser tests are in tests/integration/ui/test_texts.py.
 import { expect, test } from "vitest";
 import { coloursOf, contrast } from "./ansi";
 import {

@@ -1,4 +1,4 @@
-// Tests of the logic that needs no browser. The browser tests are in tests/ui/.
+// Tests of the logic that needs no browser. The browser tests are in tests/integration/ui/.
 import { expect, test } from "vitest";
 import { type Entry, entryOfGap, entryOfHistory, entryTest, readNewest } from "./entries";
 import { dateText, worstHealth } from "./format";

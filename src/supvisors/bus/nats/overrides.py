@@ -10,7 +10,7 @@
 - A filter on asyncio's logger. The way in which the library starts TLS makes asyncio log a
   meaningless warning whenever a server closes such a connection.
 
-tests/contract/test_nats_library.py shows each problem in the unmodified library. When one of those
+tests/unit/bus/test_nats_library.py shows each problem in the unmodified library. When one of those
 tests fails with a new release, remove the workaround.
 """
 

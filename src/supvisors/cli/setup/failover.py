@@ -1,6 +1,6 @@
 """Finds the managed programs that would not start again elsewhere after the loss of their host.
 
-The analysis follows `core/reconciler/`, and tests/live/test_rules_examples.py compares
+The analysis follows `core/reconciler/`, and tests/integration/rules/test_rules_examples.py compares
 it with real hosts that are killed. It sees only this host's configuration, so it assumes that the
 other hosts have the same programs. Capacity and the effects of other programs are left to
 `supvisors what-if loss`.

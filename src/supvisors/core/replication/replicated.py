@@ -1,7 +1,8 @@
 """The store of mesh and star mode, which replicates the table to a quorum of the voters.
 
 It is the view change and normal operation of Viewstamped Replication, with Raft's single-server
-membership changes. `tests/model/replication.pml` is its model; see docs/internals/storage.md.
+membership changes. `tests/simulation/model/replication.pml` is its model; see
+docs/internals/storage.md.
 """
 
 from __future__ import annotations

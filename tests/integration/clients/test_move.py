@@ -1,0 +1,84 @@
+"""Clients in three languages, whose agent freezes and which then move to another host."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from tests.integration.clients.test_three_live import Make, make
+from tests.support.client.followers import Followers
+from tests.support.live.cluster import QUICK, Cluster, cluster
+
+__all__ = ["make"]
+
+pytestmark = pytest.mark.needs("java", "cpp")
+
+PROGRAMS: Final = """
+[program:mark]
+command = sleep 1000
+autostart = false
+startsecs = 0
+"""
+#: More restarts of one supervisord than a cursor remembers.
+RESTARTS: Final = 5
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[Cluster]:
+    options = f"{QUICK}\nstate_dir = %(here)s/state"
+    with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=PROGRAMS) as hosts:
+        hosts.start()
+        yield hosts
+
+
+def wait_for_marks(followers: Followers, count: int) -> None:
+    """Wait until each follower has seen `mark` enter the state RUNNING this often."""
+    logs = followers.received()
+    followers.wait(
+        lambda: all(
+            list(zip(log.names, log.codes, strict=True)).count(("mark:mark", 20)) >= count
+            for log in logs
+        ),
+        f"{count} starts of mark",
+    )
+
+
+def test_clients_report_a_frozen_agent_and_resume_on_another_host(
+    hosts: Cluster, make: Make
+) -> None:
+    alpha = hosts.by_name["alpha"]
+    beta = hosts.by_name["beta"]
+    followers = make(alpha.event_port)
+    logs = followers.received()
+    followers.start()
+    for count in range(1, RESTARTS + 1):
+        beta.rpc().supervisor.startProcess("mark")
+        wait_for_marks(followers, count)
+        beta.stop()
+        hosts.start("beta")
+
+    assert [log.freshness for log in logs] == [[]] * 3
+    hosts.signal_agent("alpha", signal.SIGSTOP)
+    try:
+        followers.wait(lambda: all(log.freshness == ["stale"] for log in logs), "stale")
+    finally:
+        hosts.signal_agent("alpha", signal.SIGCONT)
+    followers.wait(lambda: all(log.freshness == ["stale", "current"] for log in logs), "current")
+
+    hosts.wait_operation()
+    followers.kill()
+    alpha.rpc().supervisor.startProcess("mark")
+    for follower in followers.each:
+        follower.move_to(beta.event_port)
+    followers.start()
+    wait_for_marks(followers, RESTARTS + 1)
+    hosts.kill_host("alpha")
+    followers.wait(lambda: all(("mark", "host_lost") in log.losses for log in logs), "the loss")
+    for log in logs:
+        assert (len(log.ids), log.gaps, log.missed) == (len(set(log.ids)), [], [])
+    hosts.received["beta"].wait("address", address_name="alpha", statename="SILENT")
+    assert hosts.received["beta"].bodies("event", name="mark", state=200) == []  # dialect 1

@@ -1,0 +1,95 @@
+"""The pages of the Python and Java clients lead from an empty project to the first event."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.integration.clients.test_java import SOURCE, main_class
+from tests.integration.docs.test_pages import BLOCK
+from tests.support.client.builds import run
+from tests.support.client.harness import BODIES, Publisher
+from tests.support.client.program import running
+from tests.support.tree import ROOT
+
+pytestmark = pytest.mark.slow
+
+#: A user's project. Its plugins have the versions that our own build has already downloaded.
+POM = """
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>org.example</groupId>
+  <artifactId>watch</artifactId>
+  <version>1</version>
+  <properties><maven.compiler.release>17</maven.compiler.release></properties>
+  <dependencies>{}</dependencies>
+  <build><plugins>
+    <plugin><artifactId>maven-resources-plugin</artifactId><version>3.3.1</version></plugin>
+    <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.14.1</version></plugin>
+    <plugin><artifactId>maven-dependency-plugin</artifactId><version>3.8.1</version></plugin>
+  </plugins></build>
+</project>
+"""
+
+
+def first_block(page: str, language: str) -> str:
+    text = (ROOT / "docs" / page).read_text()
+    return next(match[2] for match in BLOCK.finditer(text) if match[1] == language)
+
+
+def shell(script: str, directory: Path, variable: str) -> None:
+    run("env", f"--chdir={directory}", variable, "sh", "-ec", script)
+
+
+def assert_prints_an_event(publisher: Publisher, *command: str) -> None:
+    with running(*command) as program:
+        publisher.next_subscription()
+        publisher.publish(BODIES["process"])
+        assert "nginx" in program.next_line()
+
+
+def repository_without_our_client(directory: Path) -> Path:
+    """Create a Maven repository that shares the user's downloads, but has no `org.supvisors`."""
+    downloads = Path.home() / ".m2/repository"
+    (directory / "org").mkdir(parents=True)
+    for folder in (*downloads.glob("*"), *downloads.glob("org/*")):
+        if folder.name not in ("org", "supvisors"):
+            (directory / folder.relative_to(downloads)).symlink_to(folder)
+    return directory
+
+
+def test_python_page_installs_the_client_in_an_empty_project(tmp_path: Path) -> None:
+    page = "python-client.md"
+    script = first_block(page, "sh").replace("/path/to/checkout", f"'{ROOT}'")
+    shell(script, tmp_path, f"PATH={Path(sys.executable).parent}:{os.environ['PATH']}")
+    with closing(Publisher()) as publisher:
+        program = first_block(page, "python").replace("65002", str(publisher.port))
+        assert_prints_an_event(publisher, f"{tmp_path}/.venv/bin/python", "-Iuc", program)
+
+
+@pytest.mark.needs("java")
+def test_java_page_installs_the_client_for_an_empty_maven_project(tmp_path: Path) -> None:
+    page = "java-client.md"
+    repository = repository_without_our_client(tmp_path / "repository")
+    options = (
+        f"MAVEN_OPTS={os.environ.get('MAVEN_OPTS', '')} -Dmaven.repo.local={repository} "
+        "-XX:TieredStopAtLevel=1"  # saves CPU time in a short run
+    )
+    checkout = tmp_path / "checkout"
+    shutil.copytree(SOURCE, checkout / "clients/java", ignore=shutil.ignore_patterns("target"))
+    shell(first_block(page, "sh"), checkout, options)
+
+    project = tmp_path / "project"
+    sources = project / "src/main/java"
+    sources.mkdir(parents=True)
+    (project / "pom.xml").write_text(POM.format(first_block(page, "xml")))
+    with closing(Publisher()) as publisher:
+        (sources / "Block.java").write_text(main_class(first_block(page, "java"), publisher.port))
+        shell("mvn --batch-mode --quiet compile dependency:copy-dependencies", project, options)
+        class_path = f"{project}/target/classes:{project}/target/dependency/*"
+        assert_prints_an_event(publisher, "java", "-cp", class_path, "Block")

@@ -1,0 +1,156 @@
+"""The examples in the documentation work: commands and Python run, and configurations are valid.
+
+Every fenced block of README.md and docs/ is run or read: `sh` blocks line by line beside a
+real supervisord, `python` blocks against its event port, `ini` blocks by `supvisors check`,
+`xml` blocks as rules files; `yaml` blocks in test_many_hosts.py, `cpp` and `cmake` blocks in
+test_cpp_page.py, `java` blocks in tests/integration/clients/test_java.py.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from supvisors.rules import parse_rules
+from tests.support.cli.harness import run
+from tests.support.live.harness import LiveHost, serving, wait_for
+from tests.support.tree import ROOT
+
+ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+#: These need an HTTP server, so tests/integration/web/test_pages.py runs them.
+HTTP_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
+#: These install Debian packages, and have their own tests in a private Debian root.
+DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md", "recipes.md")
+PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
+BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
+#: The commands that a shell block may begin with. CI runs the `make` targets separately.
+COMMANDS = ("supvisors", "supervisorctl")
+LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml"}
+
+
+def _text(page: Path) -> str:
+    """Return a page without the section that test_client_installation.py runs."""
+    if page.name not in ("python-client.md", "java-client.md"):
+        return page.read_text()
+    return re.sub(r"^## Install\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)
+
+
+def blocks(language: str) -> list[tuple[str, str]]:
+    """Return page name and text of every block in a language."""
+    return [
+        (page.name, match.group(2))
+        for page in PAGES
+        for match in BLOCK.finditer(_text(page))
+        if match.group(1) == language
+    ]
+
+
+def shell_lines() -> list[tuple[str, str]]:
+    """Return page name and line of every command that the pages show."""
+    return [
+        (page, line)
+        for page, text in blocks("sh")
+        for line in text.splitlines()
+        if line and not line.startswith(("#", "make ", "git ", "cd ", "pip "))
+    ]
+
+
+@pytest.fixture(scope="module")
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
+    """A host that serves while the blocks of all pages run."""
+    with serving(
+        tmp_path_factory.mktemp("docs"), "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
+    ) as host:
+        yield host
+
+
+def test_every_code_block_has_a_tested_language() -> None:
+    kinds = {match.group(1) for page in PAGES for match in BLOCK.finditer(page.read_text())}
+    assert kinds <= LANGUAGES
+    assert {"sh", "python", "ini"} <= kinds
+
+
+@pytest.mark.parametrize(("page", "line"), shell_lines())
+@pytest.mark.also_in("live-long")
+def test_documented_shell_command_succeeds(host: LiveHost, page: str, line: str) -> None:
+    assert line.split()[0] in COMMANDS, "a block may only show commands that are run here"
+    environment = {
+        **os.environ,
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+    }
+    done = subprocess.run(
+        ["bash", "-o", "pipefail", "-c", line],
+        cwd=host.directory,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+    assert done.returncode == 0, f"{line}\n{done.stdout}{done.stderr}"
+    assert "Traceback" not in done.stderr
+
+
+@pytest.mark.parametrize(("page", "text"), blocks("python"))
+def test_documented_python_example_receives_events(
+    host: LiveHost, tmp_path: Path, page: str, text: str
+) -> None:
+    script = tmp_path / "block.py"
+    script.write_text(text.replace("65002", str(host.event_port)))
+    with (tmp_path / "out").open("w") as out:
+        process = subprocess.Popen(
+            [sys.executable, "-u", str(script)],
+            stdout=out,
+            stderr=out,
+            env={**os.environ, "CONF_DIR": str(host.directory)},
+        )
+    try:
+
+        def has_output() -> bool:
+            printed = (tmp_path / "out").read_text()
+            if "camera" in printed:
+                return True
+            assert process.poll() is None, printed
+            if host.info("camera")["statename"] == "RUNNING":
+                host.wait_executed()
+                host.rpc().supervisor.stopProcess("camera")
+            else:
+                host.rpc().supervisor.startProcess("camera")
+            return False
+
+        wait_for(has_output, lambda: (tmp_path / "out").read_text())
+    finally:
+        process.kill()
+        process.wait()
+
+
+@pytest.mark.parametrize(("page", "text"), blocks("ini"))
+def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str) -> None:
+    base = LiveHost(tmp_path)
+    base.write(supvisors="")
+    written = base.conf.read_text()
+    # a section of the block takes the place of the fixed one
+    for header in re.findall(r"^\[.*?\]", text, re.M):
+        written = re.sub(rf"^{re.escape(header)}\n(?:(?!\[).*\n)*", "", written, flags=re.M)
+    base.conf.write_text(f"{written}\n{text}")
+    shutil.copy(ROOT / "examples" / "rules.xml", tmp_path)
+    words = [["check"]]
+    if "address_list" in text or "state_dir" in text:  # the page says that keys are needed then
+        words.insert(0, ["keys", "init"])
+    for command in words:
+        done = run(*command, "-c", base.conf)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(("page", "text"), blocks("xml"))
+def test_documented_rules_parse_without_warnings(page: str, text: str) -> None:
+    rules, warnings = parse_rules(text.encode(), page, ("alpha", "beta", "gamma"))
+    assert rules.declared
+    assert warnings == ()

@@ -1,0 +1,186 @@
+"""A program with `self_fence` never runs twice on real hosts.
+
+The programs record this themselves: each holds a file lock, and notes if it was already taken.
+They ignore the stop signal, so that every stop takes the whole of `stopwaitsecs`.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from random import Random
+from typing import Final
+from xmlrpc.client import Fault
+
+import pytest
+
+from tests.integration.orchestration.scenario import Program, Scenario
+from tests.support.live.cluster import pause
+
+pytestmark = [pytest.mark.also_in("live-long"), pytest.mark.also_in("soak")]
+
+DB: Final = "shop:db"
+#: The shortest time that `supvisors check` accepts with the options of the scenarios.
+SELF_FENCE_S: Final = 12
+CLUSTER_COUNT: Final = 5
+FAULTS: Final = ("partition", "stopped agent", "partition", "brief partition", "frozen agent")
+PARTITIONS_PER_CLUSTER: Final = 20
+
+
+def start(scenario: Scenario, addresses: str, self_fence_s: int, *, namespaces: bool) -> str:
+    """Start a cluster, and return the host of its program."""
+    program = Program(DB, addresses, autorestart=True, self_fence_s=self_fence_s, stop_wait_s=2)
+    scenario.hold(DB)
+    scenario.start(program, namespaces=namespaces)
+    return scenario.wait_running(DB)
+
+
+def wait_settled(scenario: Scenario) -> str:
+    """Wait until all hosts show the only copy as running, wherever it is; return its host."""
+
+    def is_settled() -> bool:
+        hosts = scenario.running_on(DB)
+        infos = [scenario.supvisors(name).get_process_info(DB)[0] for name in scenario.hosts.names]
+        return len(hosts) == 1 and all(
+            (info["statename"], info["addresses"]) == ("RUNNING", hosts) for info in infos
+        )
+
+    scenario.wait(is_settled, f"{DB} runs once")
+    return scenario.recorded("started", DB)[-1].host
+
+
+def wait_replaced(scenario: Scenario, host: str) -> None:
+    scenario.wait(lambda: set(scenario.running_on(DB)) - {host}, f"{DB} starts elsewhere")
+
+
+def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scenario) -> None:
+    host = start(scenario, "gamma,beta,alpha", 6, namespaces=False)
+    with pytest.raises(Fault, match="has self_fence in the rules, so only the master may start"):
+        scenario.supervisor(scenario.hosts.others(host)[0]).startProcess(DB)
+
+    scenario.stop_agents(host)
+    wait_replaced(scenario, host)
+    assert host in [run.host for run in scenario.recorded("stopping", DB)]
+    scenario.wait_master(*scenario.hosts.others(host))
+    assert scenario.wait_running(DB) != host, "the fenced copy is no longer shown"
+    scenario.start_agents(host)
+    scenario.wait_master()
+
+    host = scenario.wait_running(DB)
+    scenario.hosts.signal_supervisord(host, signal.SIGKILL)
+    wait_replaced(scenario, host)
+    assert host in [run.host for run in scenario.recorded("stopping", DB)]
+    assert scenario.recorded("duplicate", DB) == []
+    scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
+
+
+def test_busy_supervisord_keeps_a_program_whose_lease_its_agent_has_kept_renewing(
+    scenario: Scenario,
+) -> None:
+    scenario.start(Program(DB, "gamma", self_fence_s=6), Program("batch:job", "gamma", 0))
+    scenario.wait_running(DB)
+    hold = scenario.hosts.by_name["gamma"].directory / "batch:job.hold-spawn"
+    hold.touch()
+    scenario.supvisors("alpha").start_process("CONFIG", "batch:job", "", False)
+    scenario.wait(hold.with_suffix(".spawning").exists, "supervisord is blocked")
+    pause(8.0)  # longer than the lease
+    hold.unlink()
+    scenario.wait_running("batch:job")
+    scenario.assert_never(lambda: scenario.recorded("stopping", DB), "it is not fenced", 3.0)
+    assert scenario.starts(DB) == 1
+
+
+@pytest.mark.long("live-long")
+def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_program(
+    scenario: Scenario,
+) -> None:
+    start(scenario, "gamma,beta", 0, namespaces=False)
+    master = scenario.supvisors(scenario.wait_master())
+
+    def reload(old_s: int, new_s: int) -> None:
+        for each in scenario.hosts.by_name.values():
+            rules = each.directory / "rules.xml"
+            rules.write_text(rules.read_text().replace(f"_fence>{old_s}<", f"_fence>{new_s}<"))
+        master.apply_rules()
+        wait_explained(f"its self_fence is {old_s} and not {new_s} as in the rules")
+
+    def wait_explained(text: str) -> None:
+        scenario.wait(lambda: text in str(master.why(DB)), f"'why' shows: {text}")
+
+    reload(0, SELF_FENCE_S)
+    master.restart_application("CONFIG", "shop", True)
+    scenario.wait_recorded("started", DB, 2)
+    reload(SELF_FENCE_S, 0)
+    longer_s = SELF_FENCE_S + 4
+    scenario.assert_never(lambda: scenario.starts(DB) > 2, "the lease is still renewed", longer_s)
+    host = scenario.wait_running(DB)
+    scenario.hosts.kill_host(host)
+    wait_explained(f"it has certainly stopped there, because self_fence is {SELF_FENCE_S} s (")
+    wait_replaced(scenario, host)
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.needs("netns")
+def test_partition_gives_two_copies_without_self_fence(scenario: Scenario) -> None:
+    scenario.disconnect(start(scenario, "gamma,beta", 0, namespaces=True))
+    scenario.wait_recorded("duplicate", DB)
+    scenario.reconnect()
+
+
+@pytest.mark.long("soak")
+@pytest.mark.needs("netns")
+@pytest.mark.timeout(1800)
+def test_100_partitions_never_give_two_copies(tmp_path: Path) -> None:
+    with ThreadPoolExecutor(CLUSTER_COUNT) as pool:
+        results = pool.map(partition_repeatedly, [tmp_path] * CLUSTER_COUNT, range(CLUSTER_COUNT))
+        counts = sum(results, Counter[str]())
+    print(f"{counts.total()} partitions without a duplicate: {dict(sorted(counts.items()))}")
+    assert counts.total() == 100
+    assert counts.keys() >= {"partition of the master", "partition of a follower"}
+
+
+def partition_repeatedly(directory: Path, number: int) -> Counter[str]:
+    """Disconnect the program's host in one cluster again and again; return what was done."""
+    rng = Random(number)
+    counts: Counter[str] = Counter()
+    (directory / str(number)).mkdir()
+    with ExitStack() as stack:
+        scenario = Scenario(directory / str(number), stack)
+        # In the first order, the program tends to run on the master.
+        addresses = "alpha,beta,gamma" if number % 2 else "gamma,beta,alpha"
+        start(scenario, addresses, SELF_FENCE_S, namespaces=True)
+        for index in range(PARTITIONS_PER_CLUSTER):
+            master = scenario.wait_master()
+            host = wait_settled(scenario)
+            fault = FAULTS[index % len(FAULTS)]
+            pause(rng.random())  # varies the time since the last renewal
+            partition_once(scenario, host, fault, rng)
+            assert scenario.recorded("duplicate", DB) == [], f"{fault} of {host}"
+            counts[f"{fault} of {'the master' if host == master else 'a follower'}"] += 1
+        scenario.wait_master()
+        wait_settled(scenario)
+        assert scenario.recorded("duplicate", DB) == []
+    return counts
+
+
+def partition_once(scenario: Scenario, host: str, fault: str, rng: Random) -> None:
+    scenario.disconnect(host)
+    if fault == "stopped agent":
+        scenario.stop_agents(host)
+    elif fault == "frozen agent":
+        scenario.hosts.signal_agent(host, signal.SIGSTOP)
+    if fault == "brief partition":  # it ends near the expiry of the lease or of the master's wait
+        pause(rng.uniform(0.6, 1.5) * SELF_FENCE_S)
+    else:
+        wait_replaced(scenario, host)
+    scenario.reconnect()
+    if fault == "stopped agent":
+        scenario.start_agents(host)
+    elif fault == "frozen agent":
+        for pid in scenario.hosts.by_name[host].processes():  # the watchdog may have replaced it
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGCONT)

@@ -1,0 +1,171 @@
+"""`init`, `invite` and `join` turn three plain supervisords into a cluster that fails over.
+
+The hosts are configured as Debian configures them: no identifier, and an included directory.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+from xmlrpc.client import Fault
+
+import pytest
+
+from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
+from tests.support.live.harness import BASE, LiveHost, wait_for
+from tests.support.live.netns import Net
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns"), pytest.mark.also_in("live-long")]
+
+NAMES = ("alpha", "beta", "gamma")
+PLAIN = BASE.replace(RPC, "").replace("identifier = alpha\n", "").format(user="root")
+INCLUDE = "[include]\nfiles = conf.d/*.conf\n"
+OWN_PROGRAM = "[program:mine]\ncommand = sleep 1000\nstartsecs = 0\n"
+OUR_GROUPS = ("supvisors", "supvisors_http")
+EXAMPLE = ("example:example_db", "example:example_web")
+
+
+class Hosts:
+    """Three running supervisords without Supvisors, each with its own network and host name."""
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        self.net = Net(NAMES)
+        stack.callback(self.net.close)
+        self.net.open()
+        self.by_name = {name: LiveHost(directory / name) for name in NAMES}
+        for name, host in self.by_name.items():
+            (host.directory / "conf.d").mkdir(parents=True)
+            (host.directory / "conf.d/mine.conf").write_text(OWN_PROGRAM)
+            host.conf.write_text(PLAIN + INCLUDE)
+            rename = ("unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', name)
+            host.prefix = ("ip", "netns", "exec", self.net.space(name), *rename)
+            stack.callback(host.clean)
+            host.start(ready=False)
+
+    def run(self, name: str, *arguments: str, stdin: str = "") -> str:
+        """Run `supvisors` on a host, and return its output. It must succeed."""
+        host = self.by_name[name]
+        done = subprocess.run(
+            [*host.prefix, *COMMAND, *arguments],
+            cwd=host.directory,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=2 * TIMEOUT_S,
+            check=False,
+        )
+        print(f"{name}$ supvisors {' '.join(arguments)}\n{done.stdout}{done.stderr}")
+        assert done.returncode == 0, host.log()
+        return done.stdout
+
+    def form_cluster(self) -> None:
+        self.run("alpha", "init", "--example", "--reload", "--yes")
+        for name in NAMES[1:]:
+            line = self.by_name["alpha"].rpc().supvisors.invite(60)
+            self.run(name, "cluster", "join", "-", "--example", "--reload", stdin=line)
+
+    def running(self, *names: str) -> dict[str, list[str]]:
+        """Return the hosts of each running program, as these hosts' supervisords report them."""
+        found: dict[str, list[str]] = {}
+        for name in names:
+            for info in self.by_name[name].rpc().supervisor.getAllProcessInfo():
+                if info["statename"] == "RUNNING" and info["group"] not in OUR_GROUPS:
+                    found.setdefault(f"{info['group']}:{info['name']}", []).append(name)
+        return found
+
+    def wait_running(self, expected: dict[str, list[str]], *names: str) -> None:
+        wait_for(
+            lambda: self.running(*names) == expected,
+            lambda: f"{self.running(*names)}\n{self.status(names[0])}",
+            every_s=0.2,
+        )
+
+    def status(self, name: str) -> Any:
+        return self.by_name[name].rpc().supvisors.get_status()
+
+    def states(self, name: str) -> list[str]:
+        """Return the states of all hosts as one host sees them; none while its agent starts."""
+        try:
+            return [each["statename"] for each in self.status(name)["addresses"]]
+        except Fault:
+            return []
+
+    def kill(self, name: str) -> None:
+        self.net.partition([name], [other for other in NAMES if other != name])
+        self.by_name[name].kill()
+        self.by_name[name].end_processes()
+
+    def page(self, name: str) -> str:
+        """Return the example's web page on a host."""
+        script = "import urllib.request as u; print(u.urlopen('http://127.0.0.1:8470').read())"
+        arguments = [*self.by_name[name].prefix, COMMAND[0], "-c", script]
+        return subprocess.check_output(arguments, env={"PATH": os.environ["PATH"]}, text=True)
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[Hosts]:
+    with ExitStack() as stack:
+        yield Hosts(tmp_path, stack)
+
+
+def example_on(name: str) -> dict[str, list[str]]:
+    return {namespec: [name] for namespec in EXAMPLE}
+
+
+def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hosts) -> None:
+    hosts.form_cluster()
+    hosts.wait_running({**example_on("alpha"), "mine:mine": list(NAMES)}, *NAMES)
+    status = hosts.status("gamma")
+    assert (status["supvisors"]["statename"], status["warnings"]) == ("OPERATION", [])
+    pid = hosts.by_name["alpha"].info("example:example_web")["pid"]
+    assert Path(f"/proc/{pid}").stat().st_uid != 0
+    own_pid = hosts.by_name["beta"].info("mine")["pid"]
+
+    hosts.kill("alpha")
+    hosts.wait_running({**example_on("beta"), "mine:mine": ["beta", "gamma"]}, "beta", "gamma")
+    assert "Hello from beta. This is visit 1." in hosts.page("beta")
+    assert hosts.by_name["beta"].info("mine")["pid"] == own_pid
+
+
+@pytest.mark.long("live-long")
+def test_user_program_fails_over_after_following_the_rules_file_instructions(hosts: Hosts) -> None:
+    hosts.form_cluster()
+    hosts.run("alpha", "status")
+    assert "already set up" in hosts.run("alpha", "init", "--example", "--reload")
+    for host in hosts.by_name.values():
+        (host.directory / "conf.d/mine.conf").write_text(f"{OWN_PROGRAM}autostart = false\n")
+    hosts.run("alpha", "cluster", "update", "--healthy-time", "0", "--yes")
+    for host in hosts.by_name.values():
+        rules = host.directory / "supvisors-rules.xml"
+        rules.write_text(re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", rules.read_text()))
+    hosts.run("alpha", "rules", "apply", "--yes")
+    hosts.run("alpha", "start", "mine")
+    hosts.wait_running({**example_on("alpha"), "mine:mine": ["alpha"]}, *NAMES)
+
+    hosts.kill("alpha")
+    moved = {**example_on("beta"), "mine:mine": ["beta"]}
+    hosts.wait_running(moved, "beta", "gamma")
+    hosts.run("beta", "status")
+
+    # alpha's configuration lists only alpha, but it must not form a cluster of its own
+    hosts.by_name["alpha"].start(ready=False)
+    wait_for(lambda: hosts.states("alpha") == ["RUNNING", "SILENT", "SILENT"], every_s=0.2)
+    assert (hosts.status("alpha")["master"], hosts.running("alpha")) == ("", {})
+    hosts.net.heal()
+    wait_for(lambda: not hosts.status("alpha")["warnings"], lambda: str(hosts.status("alpha")))
+    hosts.wait_running(moved, *NAMES)
+
+    hosts.kill("beta")
+    hosts.wait_running({**example_on("alpha"), "mine:mine": ["alpha"]}, "alpha", "gamma")
+
+    gamma = hosts.by_name["gamma"]
+    hosts.run("alpha", "cluster", "remove", "beta")  # or alpha would be left without a quorum
+    hosts.run("gamma", "cluster", "leave")
+    assert gamma.conf.read_text() == PLAIN + INCLUDE
+    assert os.listdir(gamma.directory / "conf.d") == ["mine.conf"]
+    assert not (gamma.directory / "supvisors-rules.xml").exists()

@@ -1,0 +1,74 @@
+"""The sample alerts fire for their fault only, as Prometheus evaluates them.
+
+`tests/integration/health/test_alarms.py` evaluates them with the metrics of a real cluster.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from tests.support.tree import ROOT
+from tests.support.web.harness import succeed, tool
+
+ALERTS: Final = ROOT / "examples/http/alerts.yml"
+DOWN: Final = 'supvisors_application_health{application="shop",status="Down"}'
+DEGRADED: Final = 'supvisors_application_health{application="shop",status="Degraded"}'
+SILENT: Final = 'supvisors_address_state{address="beta",state="SILENT"}'
+#: One sample a minute, in promtool's notation. It includes the effects of one failover.
+HEALTHY: Final = {
+    "supvisors_agent_up": "1x5 0 1x5",
+    "supvisors_is_master": "1x5 0 1x5",
+    SILENT: "0x5 1 0x5",
+    DOWN: "0x5 1 0x5",
+    DEGRADED: "0x6 1 0x4",
+    "supvisors_process_restarts_total": "0x5 1x6",
+    "supvisors_journal_lost_total": "0x12",
+}
+FAULTS: Final = {
+    "SupvisorsAgentDown": {"supvisors_agent_up": "0x12"},
+    "SupvisorsNotOneMaster": {"supvisors_is_master": "0x12"},
+    "SupvisorsHostLost": {SILENT: "1x12"},
+    "SupvisorsApplicationFailed": {DOWN: "1x12"},
+    "SupvisorsApplicationDegraded": {DEGRADED: "1x12"},
+    "SupvisorsCrashLoop": {"supvisors_process_restarts_total": "0+1x12"},
+    "SupvisorsJournalLosesEvents": {"supvisors_journal_lost_total": "0x8 7x3"},
+}
+FIRED: Final = 'max by (%s) (max_over_time(ALERTS{alertstate="firing"}[15m]))'
+
+
+def check_queries(
+    directory: Path, series: Mapping[str, str], expected: Mapping[str, Sequence[str]]
+) -> None:
+    """Assert that each query returns the value 1 for exactly these labels, after 12 minutes."""
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [
+            {
+                "expr": query,
+                "eval_time": "12m",
+                "exp_samples": [{"labels": each, "value": 1} for each in labels],
+            }
+            for query, labels in expected.items()
+        ],
+    }
+    file = directory / "promtool.yml"
+    file.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": [test]}))
+    succeed(tool("promtool"), "test", "rules", str(file))
+
+
+def test_every_sample_alert_is_tested() -> None:
+    assert re.findall(r"alert: (\w+)", ALERTS.read_text()) == list(FAULTS)
+
+
+@pytest.mark.needs("prometheus")
+@pytest.mark.parametrize("name", FAULTS)
+def test_each_alert_fires_for_its_fault_and_not_for_a_failover(tmp_path: Path, name: str) -> None:
+    expected = {FIRED % "alertname": [f'{{alertname="{name}"}}']}
+    check_queries(tmp_path, HEALTHY | FAULTS[name], expected)

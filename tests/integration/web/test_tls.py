@@ -1,0 +1,42 @@
+"""The HTTP server with its own TLS certificate."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from supvisors.client.commands import Commands
+from tests.integration.web.test_hostile import is_closed
+from tests.support.live.harness import wait_for
+from tests.support.web.harness import Caller, Host, make_certificate
+
+OPTIONS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/door.key"
+
+
+async def master_by(caller: Caller) -> str:
+    async with Commands(caller.url, token=caller.token, tls=caller.tls) as commands:
+        return await commands.get_master_address()
+
+
+@pytest.mark.needs("openssl")
+def test_https_uses_a_renewed_certificate_without_a_restart(fresh: Host) -> None:
+    directory = fresh.supervisord.directory
+    old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("door", "new"))
+    fresh.write(options=OPTIONS)
+    fresh.supervisord.start()
+    old.wait_ready()
+    pid = fresh.pid()
+    warnings = fresh.supervisord.rpc().supvisors.get_warnings
+    assert asyncio.run(master_by(old)) == "alpha"
+    assert (fresh.alice.status_of("me"), new.status_of("me")) == (0, 0)
+    with old.connect() as silent:
+        (directory / "new.crt").replace(directory / "door.crt")
+        wait_for(lambda: "cannot load the certificate with http_key" in str(warnings()))
+        assert old.status_of("me") == 200
+        (directory / "new.key").replace(directory / "door.key")
+        new.wait_ready()
+        wait_for(lambda: not warnings())
+        wait_for(lambda: is_closed(silent))
+    assert fresh.pid() == pid

@@ -1,0 +1,250 @@
+"""The events of the drill. Each one hits the host that runs the service, and then ends its fault.
+
+If the service can work on another host, the fault lasts until the client gets responses again.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+
+import psutil
+
+from tests.release.drill.cluster import Cluster, wait_until
+from tests.release.drill.observer import UNIT_CGROUP, copies_on
+from tests.support.debian.hosts import Host
+from tests.support.live.cluster import pause
+
+PAUSE_S = 10.0
+REDIS_OUTAGE_S = 90.0
+#: How long the last host runs alone, so that it can react to the shutdown of the others.
+ALONE_S = 10.0
+#: How long the fault of a side program lasts. It exceeds three crashes, and Supervisor's retries.
+SIDE_FAULT_S = 12.0
+
+
+@dataclass(frozen=True)
+class Event:
+    """A fault, and a preparation that is not measured and leaves the service running.
+
+    Attributes:
+        faulty: the programs that the fault hits, or none if it hits a whole host.
+        is_harmless: the event fails if any other program is restarted.
+    """
+
+    apply: Callable[[Cluster, Host], None]
+    prepare: Callable[[Cluster], None] = lambda _: None
+    faulty: tuple[str, ...] = ()
+    is_harmless: bool = False
+
+
+def set_kill_mode(cluster: Cluster, *, mode: str) -> None:
+    host = cluster.service_host()
+    host.write("/run/systemd/system/supervisor.service.d/kill.conf", f"[Service]\nKillMode={mode}")
+    host.run("systemctl daemon-reload")
+    assert host.run("systemctl show --value --property KillMode supervisor") == mode
+
+
+def set_role(cluster: Cluster, *, is_master: bool) -> None:
+    """Cause elections until the host of the service is the master, or is a follower."""
+    for _ in range(5):
+        master = cluster.hosts[cluster.master()]
+        if (master is cluster.service_host()) == is_master:
+            return
+        _replace_master(cluster, master)
+    raise AssertionError("the host of the service did not get the required role")
+
+
+def _replace_master(cluster: Cluster, master: Host) -> None:
+    master.run("supervisorctl stop supvisors")
+    wait_until(lambda: cluster.master(without=master) not in ("", master.name), "an election")
+    master.run("supervisorctl start supvisors")
+    cluster.wait_until_settled()
+
+
+def _shut_down(host: Host, command: str = "poweroff") -> None:
+    host.attempt(command)  # the shutdown may kill the command itself
+    wait_until(lambda: not host.is_on, f"the shutdown of {host.name}")
+    host.power_off()
+
+
+def _boot(*hosts: Host) -> None:
+    for host in hosts:
+        host.power_on()
+    for host in hosts:
+        host.wait_until_booted()
+
+
+@contextmanager
+def _disconnected(host: Host) -> Iterator[None]:
+    """Drop all packets between the host and the others, including the client."""
+    host.net.partition([host.name], [name for name in host.net.names if name != host.name])
+    yield
+    host.net.heal()
+
+
+@contextmanager
+def _ending(host: Host, program: str) -> Iterator[int]:
+    """Yield the PID of a program's main process, and then wait until that copy has exited."""
+    (copy,) = (copy for copy in copies_on(host) if copy.program == program)
+    yield copy.process_group
+    wait_until(lambda: copy not in copies_on(host), f"the exit of {program}")
+
+
+def poweroff(cluster: Cluster, host: Host) -> None:
+    _shut_down(host)
+    cluster.wait_for_service()
+    _boot(host)
+
+
+def reboot(_: Cluster, host: Host) -> None:
+    _shut_down(host, "reboot")
+    _boot(host)
+
+
+def restart_supervisor(_: Cluster, host: Host) -> None:
+    host.run("systemctl restart supervisor")
+
+
+def power_cut(cluster: Cluster, host: Host) -> None:
+    host.power_off()
+    cluster.wait_for_service()
+    _boot(host)
+
+
+def pause_host(_: Cluster, host: Host) -> None:
+    with _disconnected(host):  # the kernel of a paused machine does not respond either
+        (host.cgroup / "cgroup.freeze").write_text("1")
+        pause(PAUSE_S)
+        (host.cgroup / "cgroup.freeze").write_text("0")
+
+
+def partition(cluster: Cluster, host: Host) -> None:
+    with _disconnected(host):
+        cluster.wait_for_service()
+
+
+def send_signal(_: Cluster, host: Host, *, program: str, number: signal.Signals) -> None:
+    with _ending(host, program) as pid:
+        os.kill(pid, number)
+
+
+def freeze(host: Host, processes: Iterable[psutil.Process]) -> None:
+    """Make processes hang until they are killed.
+
+    SIGSTOP is too mild, because the kernel sends SIGHUP and SIGCONT to the stopped processes of a
+    process group when their parent exits.
+    """
+    cgroup = host.cgroup / UNIT_CGROUP / "frozen"
+    cgroup.mkdir(exist_ok=True)
+    (cgroup / "cgroup.freeze").write_text("1")
+    for process in processes:
+        with suppress(ProcessLookupError):
+            (cgroup / "cgroup.procs").write_text(str(process.pid))
+
+
+def hang(_: Cluster, host: Host) -> None:
+    """Freeze gunicorn and its worker. Both hold the port, so both must be killed."""
+    with _ending(host, "gunicorn") as pid:
+        main = psutil.Process(pid)
+        freeze(host, [main, *main.children()])
+
+
+def full_disk(cluster: Cluster, host: Host) -> None:
+    """Make the worker crash at its first order after each start, on this host only."""
+    with _ending(host, "celery"):
+        host.run("ln -sf /dev/full /var/spool/orders")
+    cluster.wait_for_service()
+    host.run("rm /var/spool/orders")
+
+
+def redis_outage(cluster: Cluster, host: Host) -> None:
+    """Kill Redis, and prevent its start on every host. The worker then fails too."""
+    for each in cluster.hosts.values():
+        each.run("mv /srv/shop/redis.conf /srv/shop/redis.away")
+    send_signal(cluster, host, program="redis", number=signal.SIGKILL)
+    pause(REDIS_OUTAGE_S)
+    for each in cluster.hosts.values():
+        each.run("mv /srv/shop/redis.away /srv/shop/redis.conf")
+
+
+def kill_mailer_three_times(cluster: Cluster, host: Host) -> None:
+    for _ in range(3):
+        host.wait_for("supervisorctl status shop:mailer | grep RUNNING")
+        send_signal(cluster, host, program="mailer", number=signal.SIGKILL)
+
+
+def break_everywhere(cluster: Cluster, host: Host, *, program: str) -> None:
+    with _ending(host, program):
+        for each in cluster.hosts.values():
+            each.run(f"touch /run/{program}.fault")
+    pause(SIDE_FAULT_S)
+    for each in cluster.hosts.values():
+        each.run(f"rm /run/{program}.fault")
+
+
+def run_one_shot(cluster: Cluster, host: Host) -> None:
+    host.run("rm -f /run/warmup && supervisorctl start shop:warmup")
+    cluster.wait_for_service()
+    assert host.run("cat /run/warmup") == "done", "the one-shot program was repeated"
+
+
+def restart_on_each_host(cluster: Cluster, _: Host) -> None:
+    for each in cluster.hosts.values():
+        each.run("supervisorctl restart shop:mailer")
+
+
+def staged_shutdown(cluster: Cluster, first: Host) -> None:
+    """Shut down all hosts in turn. The first two must then run the service without the last."""
+    _shut_down(first)
+    cluster.wait_for_service()
+    second = cluster.service_host()
+    _shut_down(second)
+    pause(ALONE_S)
+    (last,) = (host for host in cluster.hosts.values() if host.is_on)
+    _shut_down(last)
+    _boot(first, second)
+    cluster.wait_for_service()
+    _boot(last)
+
+
+#: Debian's unit has KillMode=process, and systemd's default is control-group.
+EVENTS = {
+    **{
+        f"{name}-{mode}": Event(apply, partial(set_kill_mode, mode=mode))
+        for mode in ("control-group", "process")
+        for name, apply in (
+            ("poweroff", poweroff),
+            ("reboot", reboot),
+            ("restart", restart_supervisor),
+        )
+    },
+    "power-cut-follower": Event(power_cut, partial(set_role, is_master=False)),
+    "power-cut-master": Event(power_cut, partial(set_role, is_master=True)),
+    "pause": Event(pause_host),
+    "partition": Event(partition),
+    "crash": Event(
+        partial(send_signal, program="celery", number=signal.SIGKILL), faulty=("celery",)
+    ),
+    "sigterm": Event(
+        partial(send_signal, program="gunicorn", number=signal.SIGTERM), faulty=("gunicorn",)
+    ),
+    "hang": Event(hang, faulty=("gunicorn",)),
+    "full-disk": Event(full_disk, faulty=("celery",)),
+    "redis-outage": Event(redis_outage, faulty=("redis", "celery")),
+    **{
+        name: Event(apply, faulty=(program,), is_harmless=True)
+        for name, apply, program in (
+            ("worker-killed", kill_mailer_three_times, "mailer"),
+            ("bad-job", partial(break_everywhere, program="mailer"), "mailer"),
+            ("broken-dashboard", partial(break_everywhere, program="dashboard"), "dashboard"),
+            ("one-shot", run_one_shot, "warmup"),
+            ("restart-script", restart_on_each_host, "mailer"),
+        )
+    },
+    "staged-shutdown": Event(staged_shutdown),
+}

@@ -1,0 +1,73 @@
+"""Every command and code sample of the README works word for word on empty Debian hosts.
+
+The exceptions are the test command itself, and the rules, which
+tests/integration/rules/test_rules_examples.py runs.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+from tests.support.debian.hosts import MARKS, Host, debian_hosts
+from tests.support.debian.pages import copy_checkout, example_host, run_page, sections, steps
+from tests.support.tree import ROOT
+
+pytestmark = MARKS
+
+README = sections((ROOT / "README.md").read_text())
+DEMO = "Try the demo"
+BUILD = "Build the package"
+FORM = "Form a cluster"
+KILL = "Kill a host"
+EVENTS = "Receive events"
+
+
+def run_until(host: Host, command: str, pattern: str) -> str:
+    """Run a command as a normal user, press Ctrl-C when it prints `pattern`, and return all."""
+    script = f"""
+        cd checkout
+        set -m
+        : > ../output  # otherwise grep can still read the output of the previous command
+        {command} > ../output 2>&1 &
+        until grep -q '{pattern}' ../output; do kill -0 $! || break; sleep 0.5; done
+        kill -INT -- -$! || true
+        wait $! || true
+        cat ../output
+    """
+    output = host.run(script, user="admin", online=command.startswith("make "))
+    assert pattern in output, output
+    return output
+
+
+def test_every_section_with_code_has_a_test() -> None:
+    titles = {title for title, text in README.items() if "```" in text}
+    assert titles == {DEMO, BUILD, FORM, KILL, EVENTS, "Add your own programs", "Run the tests"}
+
+
+def test_readme_leads_from_a_checkout_to_a_failover_and_its_events(tmp_path: Path) -> None:
+    with debian_hosts(tmp_path, ("alpha", "beta", "gamma")) as hosts:
+        alpha = hosts["alpha"]
+        copy_checkout(alpha)
+        ((first, second),) = re.findall(r"the packages `(\S+)` and `(\S+)`", README[DEMO])
+        alpha.run(f"apt install -y {first} {second}")
+
+        (demo,) = steps(README[DEMO])
+        assert "http://" in run_until(alpha, demo.script.strip(), "shop:database now runs on")
+        alpha.wait_for("! pgrep -u admin python")
+
+        run_page(alpha, README[BUILD], user="admin", directory="checkout")
+        run_page(alpha, README[FORM], directory="~admin/checkout")
+        assert example_host(hosts) == "alpha"
+        run_page(alpha, README[KILL], directory="~admin/checkout")
+        alpha.wait_for("supvisors status --check")
+        assert example_host(hosts) == "beta"
+
+        (program,) = re.findall(r"^```python\n(.*?)^```$", README[EVENTS], re.M | re.S)
+        with_package, with_demo = re.findall(r"`(\S+ events\.py)`", README[EVENTS])
+        alpha.write("checkout/events.py", program, user="admin")
+        for command in (with_package, with_demo):
+            lines = run_until(alpha, command, "gamma").splitlines()
+            header, body = next(line for line in lines if "gamma" in line).split(" ", 1)
+            assert (header, ast.literal_eval(body)["statename"]) == ("address", "RUNNING")

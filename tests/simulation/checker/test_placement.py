@@ -1,0 +1,76 @@
+"""The checker notices a split application, a wrong host for LOCAL, and an ignored SHUTDOWN."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.domain.model import ApplicationRule, Distribution, StartingStrategy
+from tests.support.checker.builder import Builder, rule
+from tests.support.checker.history import Action, Ending
+
+DB = "shop:db"
+WEB = "shop:web"
+
+
+def with_rule(history: Builder, application: ApplicationRule) -> Builder:
+    configuration = history.history.configuration
+    history.history.configuration = replace(configuration, applications={"shop": application})
+    return history
+
+
+@pytest.mark.parametrize(
+    ("distribution", "host", "expected"),
+    [
+        ("SINGLE_INSTANCE", "alpha", set()),
+        ("SINGLE_INSTANCE", "beta", {"placement/split"}),
+        ("SINGLE_NODE", "beta", set()),
+        ("SINGLE_NODE", "gamma", {"placement/split"}),
+    ],
+)
+def test_colocated_programs_start_in_one_place(
+    distribution: str, host: str, expected: set[str]
+) -> None:
+    history = Builder({DB: rule(1), WEB: rule(2)}, nodes={"alpha": "one", "beta": "one"})
+    with_rule(history, ApplicationRule(1, distribution=Distribution(distribution)))
+    history.run(DB, "alpha", 1)
+    history.run(WEB, host, 5)
+    assert history.violations() == expected
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ("beta", "beta", set()),
+        ("alpha", "alpha", {"placement/not-local"}),
+        ("beta", "alpha", {"placement/not-local"}),
+    ],
+)
+def test_local_starts_on_the_operators_host_and_recovers_there(
+    first: str, second: str, expected: set[str]
+) -> None:
+    history = Builder({DB: rule()})
+    with_rule(history, ApplicationRule(0, starting_strategy=StartingStrategy.LOCAL))
+    history.command(Action.START_APPLICATION, 50, "shop", host="beta")
+    history.run(DB, first, 50.5, 200, Ending.CRASHED)
+    history.run(DB, second, 201)
+    assert history.violations() == expected
+
+
+def test_a_crash_with_shutdown_must_end_the_cluster() -> None:
+    history = Builder({DB: rule(1, "SHUTDOWN")})
+    history.run(DB, "alpha", 1, 200, Ending.CRASHED)
+    assert history.violations() == {"convergence/strategy-ignored"}
+
+
+@pytest.mark.parametrize(("allowed", "is_owed"), [(("alpha",), False), (("alpha", "beta"), True)])
+def test_colocated_service_must_move_only_to_a_host_that_all_rules_allow(
+    allowed: tuple[str, ...], is_owed: bool
+) -> None:
+    history = Builder({DB: rule(), WEB: rule(required=True, addresses=allowed)})
+    with_rule(history, ApplicationRule(1, distribution=Distribution.SINGLE_INSTANCE))
+    history.break_down(WEB, "alpha")
+    history.run(DB, "alpha", 1)
+    history.run(WEB, "alpha", 1, 2, Ending.START_FAILED)
+    assert ("availability/down" in history.violations()) is is_owed

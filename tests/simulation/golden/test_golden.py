@@ -1,0 +1,29 @@
+"""Compares the results of `reconcile()` with the golden files.
+
+To add a case, write a sentence, an empty line and a dump into a new file in `cases/`. Then run
+`pytest tests/simulation/golden --rewrite`, and check every line that it has recorded.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from supvisors.agent.dump import write_dump
+from tests.simulation.golden.files import PATHS, SEPARATOR, read_case
+from tests.simulation.golden.steps import describe
+
+
+@pytest.mark.parametrize("path", PATHS, ids=lambda path: path.stem)
+def test_reconcile_output_matches_the_golden_file(path: Path, pytestconfig: pytest.Config) -> None:
+    case = read_case(path)
+    input_text = write_dump(case.dump)
+    actual = list(describe(case.dump))
+    assert "does not settle" not in actual
+    if pytestconfig.getoption("rewrite"):
+        steps = "\n".join(actual)
+        path.write_text(f"{case.description}\n\n{input_text}{SEPARATOR}{steps}\n", encoding="utf-8")
+    else:
+        assert input_text == case.input_text, "the input has an unknown key or a default value"
+        assert actual == case.expected, case.description

@@ -1,0 +1,338 @@
+"""A name stays with its running supervisord, and passes to another machine only when it should."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+import pytest
+
+from supvisors.core import PeerLimits
+from supvisors.core.cluster.identity import NameHolders
+from supvisors.core.protocol.inputs import Input, MasterRequest, NameMessageReceived
+from supvisors.core.protocol.messages import NameClaim, Request, RequestAction
+from supvisors.core.protocol.outputs import CompleteRequest, Output
+from supvisors.core.protocol.records import Machine
+from supvisors.domain.model import (
+    AddressState,
+    ApplicationRule,
+    ProcessRule,
+    ProcessState,
+    RunningFailureStrategy,
+    Topology,
+)
+from tests.support.sim.clones import Clone
+from tests.support.sim.faults import NAMES, Fault, Plan
+from tests.support.sim.host import Agent, Host
+from tests.support.sim.liveness import POLL_INTERVAL_S
+from tests.support.sim.runs import WORLDS, run_world
+from tests.support.sim.star_world import StarWorld
+from tests.support.sim.workload import Program, Workload
+
+pytestmark = pytest.mark.also_in("soak")
+
+MESH: Final = Topology.MESH
+STAR: Final = Topology.STAR
+NATS: Final = Topology.NATS
+DIRECTORS: Final = NAMES[:3]
+CLONE_IP: Final = "10.0.0.99"
+LONG: Final = pytest.mark.long("soak")
+
+
+class Cluster(StarWorld):
+    """A running cluster with `shop:db` on one host. Outside a mesh, delta is a member.
+
+    With `has_roster`, omega is a member too, and hosts can be removed, promoted and demoted.
+    Tests check it by what the supervisords run. The usual checks assume one machine for each host.
+    """
+
+    def __init__(
+        self, topology: Topology, host: str, *, has_roster: bool = False, quorum: int | None = None
+    ) -> None:
+        names: tuple[str, ...] = DIRECTORS if topology is MESH else NAMES[:4]
+        names = NAMES if has_roster else names
+        lists = dict.fromkeys(names, names)
+        plan = Plan(False, lists, dict.fromkeys(names, 0.0), PeerLimits(), (), 0.0)
+        plan = replace(plan, topology=topology, directors=DIRECTORS)
+        strategy = RunningFailureStrategy.RESTART_PROCESS
+        rule = ProcessRule(start_sequence=1, addresses=(host,), running_failure_strategy=strategy)
+        workload = Workload(
+            programs={("shop", "db"): Program()},
+            process_rules={"shop:db": rule},
+            application_rules={"shop": ApplicationRule(1)},
+            quorum=quorum,
+        )
+        super().__init__(1, plans=lambda _rng: plan, workload=workload, has_machines=True)
+        self.original = self.hosts[host]
+        self._responses: list[CompleteRequest] = []
+        for each in self.hosts.values():
+            each.skew_s = 0.0
+            if has_roster:
+                each.give_roster(names)
+            each.start_supervisord()
+        self._every(POLL_INTERVAL_S, self.probes.poll)
+        self.wait(6.0)
+        assert runs_db(self.original)
+
+    def before(self, agent: Agent, input_: Input) -> None:
+        pass
+
+    def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
+        self._responses += [output for output in outputs if isinstance(output, CompleteRequest)]
+
+    def wait(self, duration_s: float) -> None:
+        self.scheduler.run(self.scheduler.now_s + duration_s)
+
+    def replace_host(self, at: str = "beta") -> str:
+        """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
+        return self.command(at, "replace_address", self.original.address)
+
+    def command(
+        self, at: str, action: RequestAction, name: str, wait_s: float = 1.0, *, waits: bool = False
+    ) -> str:
+        """Run a command about one host; return the error, or '' if it succeeded."""
+        request = Request(action, (name,))
+        agent_of(self.hosts[at]).handle_input(
+            MasterRequest(len(self._responses), request, wait=waits)
+        )
+        self.wait(wait_s)
+        return self._responses[-1].text if self._responses[-1].fault else ""
+
+    def state(self, at: str = "beta") -> AddressState:
+        statuses = agent_of(self.hosts[at]).core.addresses()
+        return next(each.state for each in statuses if each.address_name == self.original.address)
+
+    def clone(self, *, has_disk: bool = True, is_subscribed: bool = True) -> Clone:
+        name = self.original.address
+        return self.clones.boot(name, has_disk=has_disk, is_subscribed=is_subscribed)
+
+
+def agent_of(host: Host) -> Agent:
+    assert host.agent is not None
+    return host.agent
+
+
+def runs_db(host: Host) -> bool:
+    incarnation = host.supervisord
+    return (
+        incarnation is not None
+        and incarnation.tap.known["shop", "db"].state is ProcessState.RUNNING
+    )
+
+
+def names_both(host: Host, original: Host) -> bool:
+    """Return whether one warning of a host has the IP addresses of the original and its clone."""
+    warnings = agent_of(host).view.warnings
+    return any(f"{original.ip}," in line and CLONE_IP in line for line in warnings)
+
+
+@pytest.mark.parametrize(
+    ("topology", "host", "has_disk", "is_subscribed"),
+    [
+        (NATS, "delta", True, True),
+        (MESH, "alpha", True, False),
+        pytest.param(NATS, "alpha", True, True, marks=LONG),
+        pytest.param(NATS, "alpha", False, True, marks=LONG),
+        pytest.param(STAR, "delta", True, False, marks=LONG),
+        pytest.param(STAR, "alpha", True, True, marks=LONG),
+        pytest.param(MESH, "gamma", False, True, marks=LONG),
+        pytest.param(MESH, "alpha", False, False, marks=LONG),
+    ],
+)
+def test_a_clone_is_rejected_while_the_agent_is_down_and_the_directors_restart(
+    topology: Topology, host: str, has_disk: bool, is_subscribed: bool
+) -> None:
+    cluster = Cluster(topology, host)
+    cluster.original.stop_agent()
+    cluster.inject(Fault(0.0, "restart other agents", (host,), 1.0))
+    cluster.wait(1.0)
+    clone = cluster.clone(has_disk=has_disk, is_subscribed=is_subscribed)
+    cluster.wait(30.0)
+    assert names_both(clone.host, cluster.original)
+    assert names_both(cluster.hosts["beta"], cluster.original)
+    assert cluster.original.ip in cluster.replace_host()
+
+    cluster.original.start_agent()
+    cluster.wait(4.0)
+    assert cluster.state() is AddressState.RUNNING
+    assert runs_db(cluster.original)
+    assert not runs_db(clone.host)
+    assert len(cluster.history.runs) == 1
+    assert host == "delta" or names_both(cluster.original, cluster.original)
+
+
+@pytest.mark.parametrize("topology", [NATS, pytest.param(MESH, marks=LONG)])
+def test_rebooting_host_does_not_lose_its_name_to_a_cloned_machine(topology: Topology) -> None:
+    cluster = Cluster(topology, "delta" if topology is NATS else "gamma")
+    clone = cluster.clone()
+    cluster.wait(6.0)
+    cluster.original.reboot(15.0)
+    cluster.wait(4.0)
+    clone.host.stop_agent()
+    clone.host.start_agent()
+    cluster.wait(18.0)
+    assert runs_db(cluster.original)
+    assert not runs_db(clone.host)
+
+
+@pytest.mark.parametrize(
+    ("topology", "host"),
+    [(NATS, "delta"), pytest.param(MESH, "alpha", marks=LONG), (STAR, "gamma")],
+)
+def test_a_clone_replaces_a_dead_host_only_on_command(topology: Topology, host: str) -> None:
+    cluster = Cluster(topology, host)
+    clone = cluster.clone()
+    cluster.wait(6.0)
+    assert "still running" in cluster.replace_host()
+    cluster.original.lose_power()
+    cluster.wait(15.0)
+    assert not runs_db(clone.host)
+    assert f"cluster replace {host}" in agent_of(clone.host).view.warnings[0]
+
+    clone.may_join = True
+    assert cluster.replace_host() == ""
+    cluster.wait(8.0)
+    assert runs_db(clone.host)
+    assert agent_of(cluster.hosts["beta"]).view.warnings == ()
+    assert agent_of(clone.host).view.warnings == ()
+
+
+@LONG
+def test_cloned_machine_can_replace_a_dead_host_under_a_newly_promoted_master() -> None:
+    cluster = Cluster(NATS, "delta", has_roster=True)
+    clone = cluster.clone()
+    cluster.wait(6.0)
+    assert cluster.command("beta", "promote", "omega", 5.0) == ""
+    for name in DIRECTORS[:2]:
+        assert cluster.command("omega", "demote", name, 5.0) == ""
+    cluster.hosts["gamma"].stop_agent()
+    cluster.wait(3.0)
+    cluster.hosts["gamma"].start_agent()
+    cluster.wait(4.0)
+    assert agent_of(cluster.hosts["gamma"]).core.statuses().master == "omega"
+    cluster.original.lose_power()
+    cluster.wait(9.0)
+    assert not runs_db(clone.host)
+
+    clone.may_join = True
+    assert cluster.replace_host("omega") == ""
+    cluster.wait(10.0)
+    assert runs_db(clone.host)
+
+
+def test_another_machine_does_not_take_the_name_of_a_silent_nats_member() -> None:
+    cluster = Cluster(NATS, "delta")
+    cluster.original.freeze()
+    clone = cluster.clone()
+    cluster.wait(15.0)
+    assert not runs_db(clone.host)
+    cluster.original.thaw()
+    cluster.wait(5.0)
+    assert cluster.state() is AddressState.RUNNING
+    assert runs_db(cluster.original)
+
+
+@pytest.mark.parametrize(
+    ("topology", "host"),
+    [(NATS, "delta"), (MESH, "alpha"), pytest.param(NATS, "alpha", marks=LONG)],
+)
+def test_a_host_that_boots_with_a_new_ip_address_rejoins_by_itself(
+    topology: Topology, host: str
+) -> None:
+    cluster = Cluster(topology, host)
+    cluster.original.lose_power()
+    cluster.original.ip = "10.0.0.50"
+    cluster.original.start_supervisord()
+    cluster.wait(18.0)
+    assert runs_db(cluster.original)
+    assert agent_of(cluster.hosts["beta"]).view.warnings == ()
+
+
+@pytest.mark.parametrize("pause_s", [0.0, 0.7, 2.5, 4.0, 6.0, 20.0])
+@pytest.mark.parametrize("topology", [MESH, STAR, NATS])
+def test_a_cluster_that_is_restored_on_new_machines_needs_no_operator(
+    topology: Topology, pause_s: float
+) -> None:
+    cluster = Cluster(topology, "gamma")
+    hosts = [cluster.hosts[name] for name in DIRECTORS]
+    for host in hosts:
+        host.lose_power()
+    for number, host in enumerate(hosts):
+        cluster.wait(pause_s)
+        host.ip = f"10.0.1.{number}"
+        host.hardware = f"aa:0{number}"
+        host.start_supervisord()
+    cluster.wait(25.0)
+    assert runs_db(cluster.original)
+    assert not any(agent_of(host).core.own_name.is_suspended for host in hosts)
+
+
+@pytest.mark.parametrize("topology", [MESH, NATS])
+def test_directors_move_one_by_one_to_clones_that_are_already_running(topology: Topology) -> None:
+    cluster = Cluster(topology, "gamma")
+    clones = {name: cluster.clones.boot(name) for name in DIRECTORS}
+    for number, clone in enumerate(clones.values()):
+        clone.may_join = True
+        clone.host.ip = f"10.0.1.{number}"
+        clone.host.hardware = f"aa:0{number}"
+    cluster.wait(10.0)
+    current = {name: cluster.hosts[name] for name in DIRECTORS}
+    for name, clone in clones.items():
+        current.pop(name).lose_power()
+        cluster.wait(15.0)
+        request = MasterRequest(0, Request("replace_address", (name,)), wait=False)
+        agent_of(next(iter(current.values()))).handle_input(request)
+        current[name] = clone.host
+        cluster.wait(25.0)
+    assert runs_db(current["gamma"])
+    assert all(agent_of(host).core.statuses().master for host in current.values())
+
+
+def test_suspended_director_grants_no_name_whose_holder_sends_heartbeats(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A firewall blocks the liveness probes, so the heartbeats are the only sign of life."""
+    cluster = Cluster(NATS, "gamma")
+    clone = cluster.clone()
+    cluster.wait(10.0)
+    monkeypatch.setattr(NameHolders, "handle_probe_response", lambda _self, _name: None)
+    agent = agent_of(clone.host)
+    core = agent.core
+    other = Machine("another run", "10.0.0.98", 65001, "aa:98")
+    for _ in range(20):
+        agent.handle_input(NameMessageReceived("beta", NameClaim(other)))
+        cluster.wait(1.0)
+        assert core.own_name.is_suspended
+        assert not core.own_name.admits("beta", other)
+
+
+def test_clone_of_a_fenced_host_does_not_lead_without_a_table() -> None:
+    cluster = Cluster(MESH, "alpha", quorum=1)
+    cluster.inject(Fault(0.0, "fence", ("beta", "alpha")))
+    cluster.wait(5.0)
+    assert cluster.state() is AddressState.ISOLATED
+    clone = cluster.clone(has_disk=False)
+    cluster.wait(90.0)
+    assert agent_of(clone.host).view.master is None
+    assert not runs_db(clone.host)
+
+
+def test_a_host_is_probed_at_its_new_ip_address_after_the_directors_restart() -> None:
+    cluster = Cluster(NATS, "delta")
+    cluster.original.ip = "10.0.0.50"
+    cluster.wait(2.0)
+    cluster.original.stop_agent()
+    cluster.inject(Fault(0.0, "restart other agents", ("delta",), 1.0))
+    cluster.wait(30.0)
+    warnings = agent_of(cluster.hosts["beta"]).view.warnings
+    assert any("its supervisord is alive" in line for line in warnings), warnings
+
+
+@LONG
+@pytest.mark.parametrize(("world", "seed"), [("mesh", 2001), ("star", 2004), ("nats", 2007)])
+def test_randomly_cloned_host_is_rejected_and_violates_no_property(world: str, seed: int) -> None:
+    simulation = WORLDS[world](seed)
+    outcome = run_world(simulation)
+    assert not outcome.failures, outcome
+    assert simulation.clones.random is not None
+    assert simulation.clones.random.has_been_rejected

@@ -1,0 +1,113 @@
+"""The option `core`: three servers vote, and two consoles may be switched off."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from supvisors.core import PeerLimits
+from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from tests.support.checker.history import Action
+from tests.support.sim.faults import NAMES, Plan
+from tests.support.sim.workload import Program, Workload
+from tests.support.sim.world import World
+
+#: The consoles come first, so they would win an election in which they took part.
+CONSOLES: Final = NAMES[:2]
+SERVERS: Final = NAMES[2:5]
+WEB: Final = "shop:web"
+
+
+class Cluster(World):
+    """A mesh whose startup would wait ten minutes for a missing host."""
+
+    def __init__(self, addresses: tuple[str, ...] = SERVERS) -> None:
+        names = (*CONSOLES, *SERVERS)
+        limits = PeerLimits(synchro_timeout_s=600.0)
+        plan = Plan(False, dict.fromkeys(names, names), {}, limits, (), 1e6, core=SERVERS)
+        rule = ProcessRule(
+            start_sequence=1,
+            addresses=addresses,
+            running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+        )
+        workload = Workload(
+            programs={("shop", "web"): Program()},
+            process_rules={WEB: rule},
+            application_rules={"shop": ApplicationRule(1)},
+            quorum=None,
+        )
+        super().__init__(1, plans=lambda _: plan, workload=workload)
+        self._every(0.1, self.probes.poll)
+
+    def start(self, *names: str) -> None:
+        for name in names:
+            self.hosts[name].start_supervisord()
+
+    def cut_power(self, *names: str) -> None:
+        for name in names:
+            self.hosts[name].lose_power()
+
+    def wait(self, condition: Callable[[], object], timeout_s: float = 30.0) -> None:
+        deadline_s = self.scheduler.now_s + timeout_s
+        while not condition():
+            assert self.scheduler.step(deadline_s), "timed out"
+
+    def pass_time(self, seconds: float) -> None:
+        self.scheduler.run(self.scheduler.now_s + seconds)
+
+    def masters(self) -> set[str | None]:
+        """Return the masters that the hosts with power follow."""
+        agents = (host.agent for host in self.hosts.values() if host.supervisord is not None)
+        return {agent.core.statuses().master if agent is not None else None for agent in agents}
+
+    def running(self) -> list[str]:
+        """Return the hosts on which the program is alive."""
+        return [run.host for run in self.history.runs if run.end_s > self.scheduler.now_s]
+
+
+def test_startup_does_not_wait_for_consoles() -> None:
+    cluster = Cluster()
+    cluster.start(*SERVERS)
+    cluster.wait(cluster.running, timeout_s=4.0)
+
+
+def test_startup_waits_for_every_host_of_the_core() -> None:
+    cluster = Cluster()
+    cluster.start(*CONSOLES, *SERVERS[:2])
+    cluster.pass_time(12.0)
+    assert (cluster.masters(), cluster.running()) == ({None}, [])
+
+
+def test_consoles_neither_become_master_nor_count_towards_the_quorum() -> None:
+    cluster = Cluster()
+    cluster.start(*CONSOLES, *SERVERS)
+    cluster.wait(lambda: cluster.running() == [SERVERS[0]])
+    cluster.cut_power(*CONSOLES, SERVERS[0])
+    cluster.wait(lambda: cluster.running() == [SERVERS[1]])  # with two of five hosts
+    cluster.start(*CONSOLES)
+    cluster.wait(lambda: cluster.masters() == {SERVERS[1]})
+    cluster.cut_power(SERVERS[2])
+    cluster.pass_time(12.0)
+    assert cluster.masters() == {None}  # with three of five hosts
+
+
+def test_a_console_that_is_switched_on_later_can_issue_commands() -> None:
+    cluster = Cluster()
+    cluster.start(*SERVERS)
+    cluster.wait(cluster.running)
+    cluster.start(CONSOLES[0])
+    cluster.wait(lambda: cluster.masters() == {SERVERS[0]})
+    cluster.operators.issue(CONSOLES[0], Action.STOP_APPLICATION, "shop")
+    cluster.wait(lambda: not cluster.running() and not cluster.operators.unanswered())
+    cluster.operators.issue(CONSOLES[0], Action.START_APPLICATION, "shop")
+    cluster.wait(lambda: cluster.running() and not cluster.operators.unanswered())
+
+
+def test_a_cold_start_does_not_wait_for_the_console_on_which_a_program_last_ran() -> None:
+    cluster = Cluster(addresses=(CONSOLES[0], *SERVERS))
+    cluster.start(*CONSOLES, *SERVERS)
+    cluster.wait(lambda: cluster.running() == [CONSOLES[0]])
+    cluster.pass_time(3.0)
+    cluster.cut_power(*CONSOLES, *SERVERS)
+    cluster.start(*SERVERS)
+    cluster.wait(lambda: cluster.running() == [SERVERS[0]])

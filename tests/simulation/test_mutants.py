@@ -1,0 +1,373 @@
+"""The simulation rejects every broken core, in a run that the real core passes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import cache
+from typing import Final
+
+import pytest
+
+from supvisors.core import Core
+from supvisors.core.protocol.records import NO_CAUSE
+from supvisors.core.reconciler import moves
+from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
+from supvisors.domain.model import RunningFailureStrategy as Strategy
+from supvisors.runtime import run_tracker
+from tests.support.checker.history import Action
+from tests.support.checker.report import Property
+from tests.support.sim import mutants
+from tests.support.sim.baseline import TEST_SEEDS
+from tests.support.sim.faults import Fault
+from tests.support.sim.health import LIVENESS, READINESS
+from tests.support.sim.runs import run_seed, run_world
+from tests.support.sim.scenarios import SCENARIOS, Scenario
+from tests.support.sim.workload import Program
+
+pytestmark = pytest.mark.slow
+
+TOPOLOGIES: Final = ("mesh", "star", "nats")
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """A broken core.
+
+    Attributes:
+        failure: the `property/kind` that it must violate.
+        seed: a world and a seed that reject it. If a change of timing spoils that seed, the test
+            tries the `TEST_SEEDS` of every topology.
+    """
+
+    core: type[Core]
+    failure: str
+    seed: tuple[str, int]
+
+
+MUTANTS: Final = {
+    "moves-continue-programs": Mutant(
+        mutants.with_strategy(Strategy.CONTINUE, Strategy.RESTART_PROCESS),
+        "cause/start",
+        ("star", 1),
+    ),
+    "has-no-back-off": Mutant(
+        mutants.with_slots(mutants.forget_restart_attempts), "cause/back-off", ("star", 7)
+    ),
+    "stops-a-program-unasked": Mutant(mutants.stopping("office:desk"), "cause/stop", ("mesh", 6)),
+    "stops-an-unmanaged-program": Mutant(
+        mutants.stopping("yard:gate"), "cause/outside-rules", ("mesh", 2)
+    ),
+    "starts-a-second-copy": Mutant(
+        mutants.with_outputs(mutants.start_here_too), "one-copy/duplicate", ("mesh", 5)
+    ),
+    "leaves-conflicts-unresolved": Mutant(
+        mutants.with_policy(conciliation=ConciliationStrategy.USER),
+        "one-copy/unresolved",
+        ("mesh", 7),
+    ),
+    "ignores-stops": Mutant(mutants.IgnoresStops, "stop-holds/started", ("mesh", 5)),
+    "loses-stop-commands": Mutant(
+        mutants.dropping(mutants.is_stop_command), "stop-holds/still-running", ("mesh", 2)
+    ),
+    "repeats-jobs": Mutant(mutants.RepeatsJobs, "job-once/repeated", ("mesh", 6)),
+    "does-not-wait-for-init-jobs": Mutant(
+        mutants.with_rules(lambda rule: replace(rule, wait_exit=False)), "order/start", ("mesh", 6)
+    ),
+    "ignores-restarts": Mutant(
+        mutants.with_desired(restart=NO_CAUSE), "commands/restart-unfinished", ("star", 2)
+    ),
+    "answers-early": Mutant(mutants.AnswersEarly, "commands/false-success", ("mesh", 2)),
+    "always-reports-failure": Mutant(
+        mutants.with_outputs(mutants.fail_every_response), "commands/false-failure", ("nats", 9)
+    ),
+    "never-responds": Mutant(
+        mutants.dropping(mutants.is_response), "commands/unanswered", ("mesh", 2)
+    ),
+    "starts-nothing-by-itself": Mutant(
+        mutants.with_slots(mutants.ignore_rules_start), "convergence/never-started", ("mesh", 6)
+    ),
+    "adds-no-replicas": Mutant(
+        mutants.with_slots(mutants.hide_replica_hosts), "convergence/never-started", ("mesh", 2)
+    ),
+    "responds-twice": Mutant(
+        mutants.with_outputs(lambda output: [output] * (1 + mutants.is_response(output))),
+        "invariant/every-request-gets-one-response",
+        ("mesh", 2),
+    ),
+    "never-ends-a-plan": Mutant(
+        mutants.without("views._plans.forget"),
+        "invariant/every-plan-and-command-finishes",
+        ("mesh", 6),
+    ),
+    "keeps-stops-from-the-plugin": Mutant(
+        mutants.with_outputs(mutants.clear_instructions), "invariant/convergence", ("mesh", 2)
+    ),
+    "sends-before-the-commit": Mutant(
+        mutants.without("_table.is_committed", True),
+        "invariant/a-command-follows-its-commit",
+        ("mesh", 5),
+    ),
+    "sends-before-jetstream-has-stored": Mutant(
+        mutants.without("_table.is_committed", True),
+        "invariant/a-command-follows-its-commit",
+        ("nats", 2),
+    ),
+    "overlooks-changes-of-hosts": Mutant(
+        mutants.without("reconciler.mark_host"),
+        "invariant/the-incremental-result-equals-a-full-evaluation",
+        ("mesh", 5),
+    ),
+    "never-warns": Mutant(
+        mutants.NeverWarns, "invariant/a-warning-names-each-program-that-is-down", ("mesh", 2)
+    ),
+}
+
+
+def rule(*hosts: str, strategy: Strategy = Strategy.RESTART_PROCESS) -> ProcessRule:
+    return ProcessRule(start_sequence=1, addresses=hosts, running_failure_strategy=strategy)
+
+
+CRASH_OF_DB: Final = Fault(30.0, "crash", ("gamma", "shop:db"))
+SLOW_TO_BE_READY: Final = Program(ready_after_s=(7.0, 7.0))
+CHECKED: Final = replace(rule("beta", "gamma"), readiness=READINESS)
+TWO_CHECKED: Final = Scenario(
+    rules={"shop:db": CHECKED, "shop:web": replace(CHECKED, start_sequence=2)},
+    programs={"shop:db": SLOW_TO_BE_READY, "shop:web": SLOW_TO_BE_READY},
+    commands=((40.0, "alpha", Action.ROLLING_RESTART, "shop:*"),),
+)
+BLOCKED_FOR_A_WHILE: Final = Scenario(
+    rules={"base:db": CHECKED, "shop:web": replace(rule("gamma"), requires=("base",))},
+    manual=("base",),
+    commands=((30.0, "alpha", Action.START_APPLICATION, "base"),),
+)
+ALWAYS_HANGS: Final = Scenario(
+    rules={"shop:db": replace(rule("gamma", strategy=Strategy.CONTINUE), liveness=LIVENESS)},
+    programs={"shop:db": Program(hangs_after_s=(2.0, 2.0), stop_time_s=(8.0, 8.0))},
+    commands=((1.0, "alpha", Action.UNDRAIN, "beta"),),
+)
+IGNORES_READINESS: Final = mutants.with_slots(mutants.ignore_readiness)
+
+#: The mutants that few seeds reject, each with the failure that it must cause in a scenario.
+SCRIPTED_MUTANTS: Final = {
+    "ignores-required": (
+        mutants.with_rules(lambda rule: replace(rule, required=False)),
+        "order/start",
+        Scenario(
+            rules={
+                "shop:db": replace(rule("gamma"), required=True),
+                "shop:web": replace(rule("beta"), start_sequence=2),
+            },
+            programs={"shop:db": Program(start_failures=1.0)},
+            manual=("shop",),
+            commands=((30.0, "alpha", Action.START_APPLICATION, "shop"),),
+        ),
+    ),
+    "ignores-stop-sequences": (
+        mutants.with_rules(lambda rule: replace(rule, stop_sequence=1)),
+        "order/stop",
+        Scenario(
+            rules={"shop:db": rule("gamma"), "shop:web": replace(rule("beta"), start_sequence=2)},
+            programs={"shop:web": Program(stop_time_s=(4.0, 4.0))},
+            commands=((30.0, "alpha", Action.STOP_APPLICATION, "shop"),),
+        ),
+    ),
+    "stops-all-applications-at-once": (
+        mutants.with_slots(mutants.ignore_application_sequence),
+        "order/stop",
+        SCENARIOS["stop-all-survives-the-loss-of-the-master"],
+    ),
+    "starts-all-applications-at-once": (
+        mutants.with_slots(mutants.ignore_application_sequence),
+        "order/start",
+        SCENARIOS["start-all-survives-the-loss-of-the-master"],
+    ),
+    "rolls-everything-at-once": (
+        mutants.with_requests(lambda request: replace(request, at_a_time=99)),
+        "order/rolling",
+        Scenario(
+            rules={f"shop:web_{number}": rule("gamma") for number in range(4)},
+            commands=((30.0, "alpha", Action.ROLLING_RESTART, "shop:*"),),
+        ),
+    ),
+    "ignores-distribution": (
+        mutants.with_rules(
+            application=lambda rule: replace(rule, distribution=Distribution.ALL_INSTANCES)
+        ),
+        "placement/split",
+        Scenario(
+            rules={
+                "shop:db": replace(rule("beta", "gamma"), expected_loading=60),
+                "shop:web": replace(rule("beta", "gamma"), expected_loading=60, start_sequence=0),
+            },
+            colocated=("shop",),
+            commands=((30.0, "alpha", Action.START, "shop:web"),),
+        ),
+    ),
+    "moves-for-a-side-program": (
+        mutants.with_rules(lambda rule: replace(rule, required=True)),
+        "no-harm/interrupted",
+        Scenario(
+            rules=dict.fromkeys(("shop:web", "shop:worker"), rule("beta", "gamma")),
+            colocated=("shop",),
+            faults=(Fault(30.0, "crashes soon", ("shop:worker", "beta", "gamma"), 60.0),),
+        ),
+    ),
+    "ignores-apart": (
+        mutants.with_rules(lambda rule: replace(rule, apart="")),
+        "placement/not-apart",
+        Scenario(
+            rules={
+                "shop:db": replace(rule("gamma", "beta"), apart="db"),
+                "shop:standby": replace(rule("beta", "gamma"), apart="db"),
+            },
+            faults=(Fault(30.0, "lose power", ("gamma",), 30.0),),
+        ),
+    ),
+    "starts-before-readiness": (IGNORES_READINESS, "order/start", TWO_CHECKED),
+    "rolls-before-readiness": (IGNORES_READINESS, "order/rolling", TWO_CHECKED),
+    "drains-before-readiness": (
+        IGNORES_READINESS,
+        "order/drain",
+        replace(
+            TWO_CHECKED,
+            rules={**TWO_CHECKED.rules, "shop:cache": rule("alpha")},  # it does not move as a whole
+            commands=((40.0, "alpha", Action.DRAIN, "beta"),),
+        ),
+    ),
+    "ignores-requires": (
+        mutants.with_rules(lambda rule: replace(rule, requires=())),
+        "order/requires",
+        BLOCKED_FOR_A_WHILE,
+    ),
+    "never-unblocks": (
+        mutants.with_rules(lambda r: replace(r, requires=tuple(f"{e}:none" for e in r.requires))),
+        "convergence/still-blocked",
+        BLOCKED_FOR_A_WHILE,
+    ),
+    "has-no-failover": (
+        mutants.with_slots(mutants.keep_on_previous_host),
+        "convergence/not-failed-over",
+        Scenario(
+            rules={"shop:db": rule("gamma", "beta")},
+            faults=(Fault(30.0, "lose power", ("gamma",), 10.0),),
+            absent="gamma",
+        ),
+    ),
+    "does-not-restart-after-a-crash": (
+        mutants.with_strategy(Strategy.RESTART_PROCESS, Strategy.CONTINUE),
+        "availability/down",
+        Scenario(rules={"shop:db": rule("gamma")}, faults=(CRASH_OF_DB,)),
+    ),
+    "gives-up-after-five-restarts": (
+        mutants.with_rules(lambda rule: replace(rule, restart_limit=5)),
+        "availability/down",
+        SCENARIOS["service-returns-after-an-outage"],
+    ),
+    "ignores-the-restart-limit": (
+        mutants.with_rules(lambda rule: replace(rule, restart_limit=None)),
+        "cause/restart-limit",
+        SCENARIOS["new-master-forgets-the-restart-limit"],
+    ),
+    "stays-on-a-sick-host": (
+        mutants.with_slots(mutants.keep_on_previous_host),
+        "availability/down",
+        SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
+    ),
+    "keeps-a-replaced-copy": (
+        mutants.with_policy(conciliation=ConciliationStrategy.USER),
+        "availability/several-copies",
+        SCENARIOS["replaced-copy-is-stopped-after-a-pause"],
+    ),
+    "waits-for-a-host-that-is-shut-down": (
+        mutants.with_slots(mutants.keep_on_previous_host),
+        "availability/down",
+        SCENARIOS["service-leaves-a-host-that-is-shut-down"],
+    ),
+    "ignores-stop-application": (
+        mutants.with_strategy(Strategy.STOP_APPLICATION, Strategy.CONTINUE),
+        "convergence/strategy-ignored",
+        Scenario(
+            rules={
+                "shop:db": rule("gamma", strategy=Strategy.STOP_APPLICATION),
+                "shop:web": rule("beta"),
+            },
+            faults=(CRASH_OF_DB,),
+        ),
+    ),
+}
+
+
+@cache
+def passes_without_mutation(world: str, seed: int) -> bool:
+    return not run_seed(world, seed).failures
+
+
+def first_rejection(mutant: Mutant) -> tuple[str, int] | None:
+    """Return a world and a seed that passes with the real core and fails with the mutant."""
+    candidates = [(world, seed) for seed in TEST_SEEDS for world in TOPOLOGIES]
+    for world, seed in [mutant.seed, *candidates]:
+        is_rejected = mutant.failure in run_seed(world, seed, mutant.core).failures
+        if is_rejected and passes_without_mutation(world, seed):
+            return world, seed
+    return None
+
+
+@pytest.mark.parametrize("name", MUTANTS)
+def test_deliberately_broken_core_fails_a_random_simulation_that_the_real_core_passes(
+    name: str,
+) -> None:
+    assert first_rejection(MUTANTS[name]) is not None
+
+
+@pytest.mark.parametrize("name", SCRIPTED_MUTANTS)
+def test_deliberately_broken_core_fails_a_scenario_that_the_real_core_passes(name: str) -> None:
+    core, failure, scenario = SCRIPTED_MUTANTS[name]
+    assert run_world(scenario.world()).failures == {}
+    assert failure in run_world(scenario.world(core)).failures
+
+
+#: The failure, the scenario, and the attribute that is replaced, with its value.
+PATCHES: Final = {
+    "has-no-limit-of-health-restarts": (
+        "health/restart-limit",
+        ALWAYS_HANGS,
+        (run_tracker, "HEALTH_RESTART_DELAYS_S", (0,) * 7),
+    ),
+    "ignores-a-stop-during-a-health-restart": (
+        "health/after-stop",
+        replace(ALWAYS_HANGS, commands=((47.0, "alpha", Action.STOP, "shop:db"),)),
+        (run_tracker.RunTracker, "stop_by_command", mutants.stop_unless_restarting),
+    ),
+    "does-not-pause-between-passes": (
+        "no-harm/repeated",
+        SCENARIOS["application-rests-after-it-has-tried-each-host"],
+        (moves, "PASS_PAUSE_S", 5),
+    ),
+    "distrusts-a-standby-for-too-long": (
+        "no-harm/interrupted",
+        SCENARIOS["side-program-fails-a-while-after-a-failover"],
+        (moves, "TRIAL_S", 500),
+    ),
+    "never-gives-up-a-sick-host": (
+        "availability/down",
+        SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
+        (run_tracker, "HOST_FAILURES_MAX", 1_000_000),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", PATCHES)
+def test_deliberately_patched_code_fails_a_scenario_that_the_real_code_passes(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    failure, scenario, (owner, attribute, value) = PATCHES[name]
+    assert run_world(scenario.world()).failures == {}
+    monkeypatch.setattr(owner, attribute, value)
+    assert failure in run_world(scenario.world()).failures
+
+
+def test_every_checked_property_has_a_broken_core_that_violates_it() -> None:
+    failures = [mutant.failure for mutant in MUTANTS.values()]
+    failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
+    failures += [failure for failure, _, _ in PATCHES.values()]
+    assert {failure.partition("/")[0] for failure in failures} >= set(Property)

@@ -1,0 +1,157 @@
+"""The pytest plugin that selects and skips tests by their markers, and reports to the runner."""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.support.runner import results
+from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS, is_available, is_ci
+from tests.support.runner.suites import SUITES, suite_of
+from tests.support.tree import ROOT
+
+ERROR_LINES_MAX = 5
+ERROR_COLUMNS_MAX = 200
+
+#: The outcome of these tests depends on no clock and no other process, so they can run at the
+#: lowest priority. All other tests form the group "timed".
+CPU_FOLDERS = [
+    ROOT / "tests" / name for name in ("architecture", "simulation", "unit/core", "unit/wire")
+]
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    options = parser.getgroup("supvisors")
+    options.addoption("--suite", choices=SUITES, help="run only this suite")
+    options.addoption("--target", choices=LONG_TARGETS, help="run only the tests of this target")
+    options.addoption("--group", choices=("cpu", "timed"), help="run only this scheduling group")
+    options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
+    options.addoption(
+        "--rewrite",
+        action="store_true",
+        help="record the expected results of the stories or the golden cases again",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for marker in (
+        "needs(*names): requires tools or privileges from tests/support/runner/requirements.py",
+        "long(target): runs only in this make target, not in `make test-all`",
+        "also_in(target): runs in this make target too, which may make the test longer",
+    ):
+        config.addinivalue_line("markers", marker)
+    # With xdist, the controller receives the reports of all workers.
+    if config.option.results and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(ResultWriter(config.option.results))
+
+
+def _needs(item: pytest.Item) -> list[str]:
+    names = sorted({name for marker in item.iter_markers("needs") for name in marker.args})
+    if unknown := [name for name in names if name not in REQUIREMENTS]:
+        raise pytest.UsageError(
+            f"{item.nodeid}: unknown requirement {unknown[0]!r}; "
+            "add it to tests/support/runner/requirements.py"
+        )
+    return names
+
+
+def _is_in_group(path: Path, config: pytest.Config) -> bool:
+    group = "cpu" if any(path.is_relative_to(folder) for folder in CPU_FOLDERS) else "timed"
+    return config.option.group in (None, group)
+
+
+def _is_in_target(item: pytest.Item, config: pytest.Config) -> bool:
+    targets = {mark.args[0] for name in ("long", "also_in") for mark in item.iter_markers(name)}
+    if unknown := targets - LONG_TARGETS.keys():
+        raise pytest.UsageError(f"{item.nodeid}: unknown make target {min(unknown)!r}")
+    return config.option.target in (None, *targets)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Save the time that importing the other group's modules would take."""
+    if collection_path.suffix == ".py" and not _is_in_group(collection_path, config):
+        return True
+    return None
+
+
+@pytest.hookimpl(trylast=True)  # tests/conftest.py first adds the `slow` markers
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    selected: list[pytest.Item] = []
+    deselected: list[pytest.Item] = []
+    for item in items:
+        suite = suite_of(item.path, _needs(item), is_slow=bool(item.get_closest_marker("slow")))
+        is_selected = (
+            config.option.suite in (None, suite)
+            and _is_in_group(item.path, config)
+            and _is_in_target(item, config)
+        )
+        (selected if is_selected else deselected).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = selected
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    # Every xdist worker collects the same tests, and the controller collects none.
+    worker = getattr(session.config, "workerinput", {}).get("workerid", "gw0")
+    if session.config.option.results and worker == "gw0":
+        results.append(session.config.option.results, results.Selection(len(session.items)))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Skip a test that cannot run here, before any of its fixtures starts. In CI, fail it."""
+    for marker in item.iter_markers("long"):
+        (target,) = marker.args
+        if not os.environ.get(LONG_TARGETS[target]):
+            item.user_properties.append(("long", target))
+            pytest.skip(f"runs only in 'make {target}'")
+    missing = [name for name in _needs(item) if not is_available(name)]
+    if not missing:
+        return
+    item.user_properties.extend(("missing", name) for name in missing)
+    message = "; ".join(f"needs {name}: {REQUIREMENTS[name].fix}" for name in missing)
+    if is_ci() and any(REQUIREMENTS[name].required_in_ci for name in missing):
+        pytest.fail(f"cannot be skipped because CI is set; {message}", pytrace=False)
+    pytest.skip(message)
+
+
+def _error(report: pytest.TestReport | pytest.CollectReport) -> list[str]:
+    """Return the places in the test's file where it failed, and the first lines of the error."""
+    text = report.longreprtext
+    places = re.findall(rf"^\S*{re.escape(Path(report.fspath).name)}:\d+(?=:)", text, re.M)
+    statement = re.findall(r"^> +(.*)", text, re.M)[:1]
+    errors = re.findall(r"^E +(\S.*)", text, re.M) or text.splitlines()
+    lines = [" ".join([*places[:2], *statement]), *errors[:ERROR_LINES_MAX]]
+    return [line[:ERROR_COLUMNS_MAX] for line in lines if line]
+
+
+class ResultWriter:
+    """Merges the reports of a test's set-up, call and teardown into one record."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._running: dict[str, results.Result] = {}
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            result = results.Result(report.nodeid, "failed", error=_error(report))
+            results.append(self._path, result)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        result = self._running.setdefault(report.nodeid, results.Result(report.nodeid))
+        result.duration_s += report.duration
+        properties = report.user_properties
+        result.reasons = [str(value) for key, value in properties if key in {"long", "missing"}]
+        if report.failed:
+            result.outcome = "failed"
+            result.error = result.error or _error(report)
+        elif report.skipped and hasattr(report, "wasxfail"):
+            result.outcome = "xfailed"
+        elif report.skipped:
+            result.outcome = "long" if "long" in dict(properties) else "skipped"
+        # The report of a crashed worker has a phase of its own, and no teardown follows it.
+        if report.when not in {"setup", "call"}:
+            results.append(self._path, self._running.pop(report.nodeid))

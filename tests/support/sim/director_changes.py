@@ -1,0 +1,124 @@
+"""An operator who promotes and demotes hosts during the other faults, and what must hold then."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from random import Random
+from typing import Final
+
+from supvisors.core.protocol.outputs import DirectorsChanged, Output, SendHeartbeat
+from supvisors.core.protocol.records import DirectorRecord
+from supvisors.domain.model import Topology
+from tests.support.checker.history import History
+from tests.support.sim.faults import FIRST_FAULT_S, Plan
+from tests.support.sim.host import Agent, Host
+from tests.support.sim.invariant import InvariantError
+from tests.support.sim.operators import Operators
+from tests.support.sim.scheduler import Scheduler
+
+#: Regression tests replay lower seeds, which must therefore stay as they are.
+FIRST_CHANGE_SEED: Final = 2000
+#: With fewer directors, the loss of one host would end the cluster.
+DIRECTORS_MIN: Final = 3
+
+
+class DirectorChanges:
+    """Issues the commands, and checks the records that the agents adopt.
+
+    Attributes:
+        records: every record that an agent has adopted, from the oldest on.
+    """
+
+    def __init__(
+        self,
+        seed: int,
+        *,
+        plan: Plan,
+        scheduler: Scheduler,
+        hosts: Mapping[str, Host],
+        operators: Operators,
+        history: History,
+    ) -> None:
+        self._seed = seed
+        self._rng = Random(f"directors of {seed}")
+        self._plan = plan
+        self._scheduler = scheduler
+        self._hosts = hosts
+        self._operators = operators
+        self._history = history
+        #: The host to demote from the latest record. Demotions of two hosts could both succeed.
+        self._to_demote = ""
+        self.records: list[DirectorRecord] = []
+
+    @property
+    def directors(self) -> tuple[str, ...]:
+        """The directors according to the latest record."""
+        return self.records[-1].names if self.records else self._plan.directors
+
+    def schedule(self) -> None:
+        """Schedule random commands, half of them just before or during a fault."""
+        rng = self._rng
+        if self._seed < FIRST_CHANGE_SEED or not self._plan.directors or rng.random() < 0.5:
+            return
+        for host in self._hosts.values():
+            host.give_roster(tuple(self._hosts))
+        for _ in range(rng.randint(2, 8)):
+            at_s = rng.uniform(min(FIRST_FAULT_S, self._plan.heal_s), self._plan.heal_s)
+            if self._plan.faults and rng.random() < 0.5:
+                fault = rng.choice(self._plan.faults)
+                at_s = fault.at_s + rng.choice([-0.02, -0.3, -1.5, fault.for_s / 2])
+            if 0.0 < at_s < self._plan.heal_s:
+                self._scheduler.schedule(at_s, self._issue)
+
+    def _issue(self) -> None:
+        rng = self._rng
+        at = rng.choice(list(self._hosts))
+        members = [name for name in self._hosts if name not in self.directors]
+        if members and (len(self.directors) <= DIRECTORS_MIN or rng.random() < 0.3):
+            self._operators.change_role(at, "promote", rng.choice(members))
+        elif len(self.directors) > DIRECTORS_MIN:
+            self._to_demote = self._to_demote or rng.choice(self.directors)
+            if not self._would_strand_a_host():
+                self._operators.change_role(at, "demote", self._to_demote)
+
+    def _would_strand_a_host(self) -> bool:
+        """Return whether a host of a star would know fewer than two of the remaining directors.
+
+        One of them may be lost for good, and a host that knows none needs a new configuration.
+        """
+        remaining = set(self.directors) - {self._to_demote}
+        return self._plan.topology is Topology.STAR and any(
+            len(remaining & {*(host.directors.names if host.directors else self._plan.directors)})
+            < 2
+            for host in self._hosts.values()
+        )
+
+    def after(self, agent: Agent, outputs: list[Output]) -> None:
+        """Check the outputs of a loop iteration."""
+        name = agent.host.address
+        for output in outputs:
+            if isinstance(output, DirectorsChanged) and output.record not in self.records:
+                self._check_adopted(name, output.record)
+        heartbeats = [output.heartbeat for output in outputs if isinstance(output, SendHeartbeat)]
+        names = agent.core.director_names
+        if heartbeats and heartbeats[-1].leads and names and name not in names:
+            raise InvariantError("only a director leads", f"{name} leads, but knows {names}")
+
+    def _check_adopted(self, name: str, record: DirectorRecord) -> None:
+        is_newer = not self.records or record.stamp > self.records[-1].stamp
+        if not is_newer or len({*record.names} ^ {*self.directors}) != 1:
+            what = f"{name} adopted {record} after {self.directors}"
+            raise InvariantError("the directors change by one host at a time", what)
+        self.records.append(record)
+        self._to_demote = ""
+        self._history.director_changes.append((self._scheduler.now_s, record.names))
+
+    def differences(self, absent: str) -> list[str]:
+        """Return the hosts that lack the latest record, or have not taken up their role."""
+        return [
+            f"{name} has the directors {host.agent.core.director_names}, not {self.directors}"
+            for name, host in self._hosts.items()
+            if self.records and name != absent and host.agent is not None
+            if host.directors != self.records[-1]
+            or host.setting.is_member == (name in self.directors)
+        ]

@@ -1,0 +1,48 @@
+"""Checks that the incremental reconciler agrees with one call of `reconcile()` on all slots."""
+
+from __future__ import annotations
+
+from supvisors.core.reconciler.model import Outcome
+from supvisors.core.reconciler.reconcile import reconcile
+from tests.support.sim.host import Agent
+from tests.support.sim.invariant import InvariantError
+
+
+def is_reconciled(agent: Agent) -> bool:
+    """Return whether an agent's outcomes are up to date; otherwise it is about to reconcile."""
+    due_s = agent.core._orchestrator.due_s
+    return not agent.core._batch and (due_s is None or due_s > agent.core._clock.now)
+
+
+def check_equivalence(agent: Agent) -> None:
+    """Raise `InvariantError` if a full evaluation would write or show anything else."""
+    orchestrator = agent.core._orchestrator
+    reconciler = orchestrator.reconciler
+    cluster = orchestrator.slots.cluster(may_act=reconciler.may_act)
+    for name in reconciler.applications:
+        kept = list(reconciler.of_application(name))
+        application = reconciler.application(name, (outcome.slot.key for outcome in kept))
+        result = reconcile(cluster, application)
+        differences = [
+            f"{_summary(incremental)} instead of {_summary(plain)}"
+            for incremental, plain in zip(kept, result.outcomes, strict=True)
+            if _summary(incremental) != _summary(plain)
+            or (reconciler.may_act and incremental.slot.assignment != plain.slot.assignment)
+        ]
+        if result.record != application.record:
+            differences.append(f"{application.record} instead of {result.record}")
+        if differences:
+            detail = f"{agent.host.address} has {'; '.join(differences)}"
+            raise InvariantError("the incremental result equals a full evaluation", detail)
+
+
+def _summary(outcome: Outcome) -> tuple[str, str, str, str, tuple[str, ...]]:
+    slot = outcome.slot
+    actions = tuple(command.action for command in outcome.commands)
+    return (
+        slot.namespec,
+        slot.replica,
+        outcome.status.state.value,
+        outcome.status.reason.value,
+        actions,
+    )

@@ -1,0 +1,71 @@
+"""Tests what stored rules may allow on a host, and the warnings of their preview."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from supvisors.agent.handlers.rules_update import apply_rules
+from supvisors.agent.rules_source import RulesSource
+from supvisors.core.protocol.records import NO_STORED_RULES
+from supvisors.core.view import Intent
+from supvisors.domain.model import ExtraArgs
+from supvisors.rules import parse_rules
+from tests.support.agent.contexts import VIEW, context_for
+from tests.unit.config.test_settings import parse
+
+TWO_MACHINES = {"address_list": "<rack1>192.0.2.1, <rack2>192.0.2.2"}
+
+
+def rules_text(elements: str) -> bytes:
+    return (
+        '<root><application name="web"><start_sequence>1</start_sequence><program name="web_2">'
+        f"<start_sequence>1</start_sequence>{elements}</program></application></root>"
+    ).encode()
+
+
+def source_with_file(elements: str, **options: str) -> RulesSource:
+    settings = parse({**TWO_MACHINES, **options}, identifier="rack1")[0]
+    file_rules = parse_rules(rules_text(elements), "local.xml", None)[0]
+    return RulesSource(lambda: settings, file_rules, NO_STORED_RULES)
+
+
+@pytest.mark.parametrize(
+    ("in_file", "options", "expected"),
+    [
+        ("", {}, ExtraArgs.LOCAL),
+        ("<extra_args>none</extra_args>", {}, ExtraArgs.LOCAL),
+        ("<extra_args>all</extra_args>", {}, ExtraArgs.ALL),
+        ("", {"directors": "rack2"}, ExtraArgs.ALL),
+    ],
+)
+def test_stored_rules_allow_remote_arguments_only_if_the_file_does_or_directors_are_set(
+    in_file: str, options: dict[str, str], expected: ExtraArgs
+) -> None:
+    source = source_with_file(in_file, **options)
+    record = source.check(rules_text("<extra_args>all</extra_args>"), "new.xml", {}).record
+    rules = source.rules_for_core(record)
+    assert rules is not None
+    assert rules.process("web", "web_2").extra_args is expected
+
+
+def test_the_preview_warns_that_a_program_with_stopped_replicas_starts_as_one_instance() -> None:
+    each = "<instances>each</instances>"
+    stop = Intent("process", "web:web_2", "stopped", 1, "alpha", address="alpha")
+    context = context_for(
+        VIEW, parse_rules(rules_text(each), "local.xml", None)[0], intents=(stop,)
+    )
+    context = replace(context, rules_checker=source_with_file(each))
+    text = rules_text("<instances>one</instances>").decode()
+    body: Any = apply_rules(context, text, "new.xml", True)
+    assert "these programs will now start automatically: web:web_2" in body["warnings"]
+
+
+def test_the_preview_warns_about_a_program_rule_that_matches_no_process() -> None:
+    context = replace(context_for(VIEW), rules_checker=source_with_file(""))
+    text = '<root><application name="web"><program name="web"/></application></root>'
+    body: Any = apply_rules(context, text, "new.xml", True)
+    (warning,) = (each for each in body["warnings"] if "on any host" in each)
+    assert 'use pattern="^web" instead of name' in warning

@@ -1,0 +1,227 @@
+"""The command as a whole: help, version, errors, exit statuses, completion."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import typer
+
+from supvisors import __version__
+from supvisors.cli.command_table import COMMANDS, REMOVED, import_command
+from supvisors.config import OPTIONS
+from tests.support.cli.harness import TIMEOUT_S, check_one_line, run, run_in_new_interpreter
+
+pytestmark = pytest.mark.slow  # each test runs the command
+
+#: The commands that have subcommands.
+HOLDERS = {name for name in COMMANDS if isinstance(import_command(name), typer.Typer)}
+
+
+def words(text: str) -> str:
+    return " ".join(text.split())
+
+
+def test_help_shows_first_steps_and_lists_every_command() -> None:
+    done = run("--help")
+    assert done.returncode == 0
+    assert done.stderr == ""
+    for word in (
+        "as one cluster",
+        "To get started:",
+        "supvisors demo ",
+        "supvisors init ",
+        "supvisors status ",
+        "--conf CONF",
+        "0 on success, 1 on failure and 2 on incorrect usage",
+    ):
+        assert word in words(done.stdout)
+    for name, row in COMMANDS.items():
+        assert f"  {name:{max(map(len, COMMANDS))}}  {row.help}\n" in done.stdout
+
+
+def test_help_is_shown_when_no_command_is_given() -> None:
+    assert run().stdout == run("--help").stdout
+
+
+@pytest.mark.parametrize("name", sorted(HOLDERS))
+def test_help_is_shown_when_no_subcommand_is_given(name: str) -> None:
+    assert run(name).stdout == run(name, "--help").stdout
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_command_has_help(name: str) -> None:
+    """A new interpreter also shows that the command's module can be imported first."""
+    done = run_in_new_interpreter(name, "--help")
+    assert done.returncode == 0
+    assert f"supvisors {name}" in done.stdout
+    assert "Show this message" in done.stdout
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_the_command_list_shows_the_first_line_of_each_commands_help(name: str) -> None:
+    command = import_command(name)
+    if isinstance(command, typer.Typer):  # a command with subcommands
+        assert command.registered_callback is not None
+        command = command.registered_callback.callback or print
+    assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name].help
+
+
+@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "version", *HOLDERS}))
+def test_commands_that_contact_supervisord_accept_the_conf_option(name: str) -> None:
+    """test_keys.py checks the same for the subcommands of `keys`."""
+    assert "-c, --conf CONF" in run(name, "--help").stdout
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "debug record",
+        "debug loglevel",
+        "rules show",
+        "rules apply",
+        "cluster restart",
+        "cluster shutdown",
+    ],
+)
+def test_subcommands_that_contact_supervisord_accept_the_conf_option(words: str) -> None:
+    assert "-c, --conf CONF" in run(*words.split(), "--help").stdout
+
+
+@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "top", *HOLDERS}))
+def test_every_command_has_a_json_option(name: str) -> None:
+    assert "--json" in run(name, "--help").stdout
+
+
+@pytest.mark.parametrize("name", REMOVED)
+def test_a_removed_command_names_its_replacement_whatever_its_arguments(name: str) -> None:
+    *group, last = name.split()
+    for args in ([last], [last, "--help"], ["-c", "missing.conf", last, "web", "--unknown"]):
+        check_one_line(run(*group, *args), 2, "removed", f"'supvisors {REMOVED[name]}'")
+
+
+@pytest.mark.parametrize("name", REMOVED)
+def test_a_removed_command_is_neither_listed_nor_completed(name: str) -> None:
+    *group, last = name.split()
+    assert f"\n  {last}  " not in run(*group, "--help").stdout
+    done = run(
+        _SUPVISORS_COMPLETE="complete_bash",
+        COMP_WORDS=f"supvisors {name}",
+        COMP_CWORD=str(len(group) + 1),
+    )
+    assert (done.stdout.split(), done.stderr) == ([], "")
+
+
+def test_the_help_of_check_explains_every_option() -> None:
+    shown = run("check", "--help").stdout.splitlines()
+    for option in OPTIONS:
+        assert any(line.split() == [option.name, *option.help.split()] for line in shown)
+
+
+def test_the_version_is_shown() -> None:
+    done = run_in_new_interpreter("--version")
+    assert (done.returncode, done.stdout) == (0, f"supvisors {__version__}\n")
+
+
+def test_the_console_script_matches_the_module_entry_point() -> None:
+    done = subprocess.run(
+        [Path(sys.executable).with_name("supvisors"), "--version"],
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+        check=False,
+    )
+    assert done.stdout == run("--version").stdout
+
+
+@pytest.mark.parametrize(
+    ("args", "message"),
+    [
+        (["log"], ["'log'", "Did you mean 'logs'"]),
+        (["cluster", "updat"], ["Did you mean 'update'"]),
+        (["chek"], ["'chek'", "Did you mean 'check'?", "See 'supvisors --help'"]),
+        (["--versoin"], ["--versoin", "See 'supvisors --help'"]),
+        (["check", "--jsn"], ["--jsn", "See 'supvisors check --help'"]),
+        (["check", "a", "b"], ["(b)", "See 'supvisors check --help'"]),
+        (["check", "a", "-c", "b"], ["not both", "See 'supvisors check --help'"]),
+        (["events", "foo"], ["'foo' is not a kind of event", "supvisors, address, application"]),
+        (["events", "--port", "0"], ["--port", "1<=x<=65535"]),
+        # The type's name is typer's: "int range" or "integer range", by its version.
+        (["events", "--port", "x"], ["--port", "'x' is not a valid int", "events --help'"]),
+        (["events", "--count", "0"], ["--count"]),
+        (["events", "--seconds", "-1"], ["--seconds"]),
+        (["events", "--since", "yesterday"], ["'yesterday'", "2h"]),
+        (["events", "process", "--since", "2h"], ["'event'", "to the kinds of event to show"]),
+        (["debug", "record"], ["FILE", "See 'supvisors debug record --help'"]),
+        (["debug", "replay", "x", "--drop", "2"], ["--drop", "0<=x<=1"]),
+        (["demo", "--addresses", "6"], ["--addresses", "1<=x<=5"]),
+        (["fence"], ["HOST", "See 'supvisors fence --help'"]),
+        (["unfence"], ["HOST", "See 'supvisors unfence --help'"]),
+        (["absent"], ["HOST", "See 'supvisors absent --help'"]),
+        (["why"], ["NAME", "See 'supvisors why --help'"]),
+        (["rules", "x"], ["'x'", "See 'supvisors rules --help'"]),
+        (["status", "--plans", "--check"], ["--plans cannot be combined with --check"]),
+        (["status", "--plans", "--conflicts"], ["--plans cannot be combined with --conflicts"]),
+    ],
+)
+def test_a_usage_error_is_one_line_with_a_hint(args: list[str], message: list[str]) -> None:
+    check_one_line(run(*args), 2, *message)
+
+
+@pytest.mark.parametrize("command", ["check", "events", "status"])
+def test_a_missing_configuration_file_gives_one_line_with_a_hint(
+    command: str, tmp_path: Path
+) -> None:
+    missing = str(tmp_path / "nowhere.conf")
+    check_one_line(run(command, "-c", missing), 1, missing, "-c CONF")
+    check_one_line(run(command, "-c", tmp_path), 1, str(tmp_path), "-c CONF")
+
+
+def test_an_internal_error_is_reported_in_one_line(tmp_path: Path) -> None:
+    """A broken library simulates an unexpected exception."""
+    (tmp_path / "zmq.py").write_text("raise RuntimeError('broken\\nlibrary')\n")
+    path = os.pathsep.join(filter(None, (str(tmp_path), os.environ.get("PYTHONPATH"))))
+    done = run_in_new_interpreter("events", PYTHONPATH=path)
+    check_one_line(done, 1, "internal error", "RuntimeError", "zmq.py:1", "broken library")
+
+
+def test_help_does_not_import_heavy_libraries() -> None:
+    script = (
+        "import sys\n"
+        "from supvisors.cli import main\n"
+        "sys.argv[1:] = ['--help']\n"
+        "try: main()\n"
+        "finally: print({'zmq', 'supervisor', 'msgspec', 'rich'} & set(sys.modules))\n"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", script],
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+        check=False,
+    )
+    assert done.stdout.endswith("set()\n")
+
+
+@pytest.mark.parametrize(
+    ("line", "completions"),
+    [
+        ("supvisors che", ["check"]),
+        ("supvisors ", list(COMMANDS)),
+        ("supvisors check --j", ["--json"]),
+        ("supvisors events pro", ["process"]),
+        ("supvisors events process a", ["address", "application", "alarm"]),
+        ("supvisors nonsense --j", []),
+    ],
+)
+def test_shell_completion_offers_commands_and_options(line: str, completions: list[str]) -> None:
+    done = run(
+        _SUPVISORS_COMPLETE="complete_bash",
+        COMP_WORDS=line.replace(" ", "\n"),
+        COMP_CWORD=str(line.count(" ")),
+    )
+    assert done.stdout.split() == completions
+    assert done.stderr == ""

@@ -1,0 +1,219 @@
+"""Tests the warnings about processes that have failed, are missing or run more than once."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.core import Policy
+from supvisors.core.explain.diagnosis import format_duration
+from supvisors.domain.model import (
+    ApplicationRule,
+    ConciliationStrategy,
+    ProcessRule,
+    RunningFailureStrategy,
+)
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import BY_COMMAND
+from tests.support.core.managed import ManagedCluster, ranks
+from tests.support.core.stage import LOCAL
+
+WEB = "shop:web"
+DB = "shop:db"
+
+
+def warnings(it: ManagedCluster, about: str = "") -> list[str]:
+    return [each for each in it.core.view().warnings if each.startswith(about)]
+
+
+def shop(**rule: object) -> ManagedCluster:
+    """Return a running shop with two required programs; `rule` changes the rule of web."""
+    rules = ranks(db=1, web=2)
+    rules[WEB] = replace(rules[WEB], **rule)  # type: ignore[arg-type]
+    it = ManagedCluster(rules, plain=("tool:tool",))
+    it.execute_all()
+    assert warnings(it) == []
+    return it
+
+
+def test_warns_about_a_crashed_program_until_it_runs_again() -> None:
+    it = shop()
+    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    (warning,) = warnings(it)
+    assert warning.startswith(
+        "shop:web is EXITED for 0 s: it ended, on alpha. Not restarted because "
+        "it has no failover rule [details: running_failure_strategy is CONTINUE (the default)]. "
+        "Hint: "
+    )
+    assert "run 'supvisors start shop:web' to start it" in warning
+    it.ask_master("start_process", WEB)
+    it.execute_all()
+    assert warnings(it) == []
+
+
+def test_warns_about_an_unmanaged_program_that_is_fatal() -> None:
+    it = shop()
+    it.report_states("tool:tool", LOCAL, S.STARTING, S.BACKOFF, S.FATAL)
+    (warning,) = warnings(it)
+    assert warning.startswith(
+        "tool:tool is FATAL for 0 s: Supervisor gave up: it ended, on alpha. Hint: "
+    )
+
+
+def test_no_warning_when_an_unmanaged_program_exits() -> None:
+    it = shop()
+    it.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING, S.EXITED, expected=False)
+    assert warnings(it) == []
+
+
+def test_warning_names_the_host_on_which_a_copy_is_fatal() -> None:
+    it = shop()
+    it.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING)
+    it.report_states("tool:tool", "beta", S.STARTING, S.BACKOFF, S.FATAL)
+    (warning,) = warnings(it)
+    assert warning.startswith(
+        "tool:tool is FATAL on beta for 0 s: Supervisor gave up: it ended. Hint: "
+    )
+
+
+def test_no_warning_for_a_program_that_is_fatal_on_one_host_but_runs_on_another() -> None:
+    it = shop()
+    it.report_states(WEB, "beta", S.STARTING, S.BACKOFF, S.FATAL)
+    assert warnings(it) == []
+
+
+def test_warns_about_a_program_that_was_lost_with_its_host() -> None:
+    it = shop(addresses=("beta",))
+    it.lose("beta")
+    (warning,) = warnings(it, WEB)
+    assert "shop:web is FATAL" in warning
+    assert (
+        "its host beta was lost. Not moved because it has no failover rule [details: "
+        "running_failure_strategy is CONTINUE (the default)]. Hint: bring beta back"
+    ) in warning
+
+
+def test_warns_when_no_host_can_run_a_process() -> None:
+    it = ManagedCluster(ranks(web=1), {"shop": ApplicationRule(0)}, only={WEB: ("beta",)})
+    it.set_intent("drained", "beta")
+    it.ask_master("start_application", "shop")
+    it.execute_all()
+    it.seconds(5)
+    (warning,) = warnings(it, WEB)
+    assert "no host can run it" in warning
+    assert "beta is drained" in warning
+
+
+def test_warns_about_a_stopped_required_program_only_while_its_application_runs() -> None:
+    it = shop()
+    it.set_intent("stopped", WEB)
+    it.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    (warning,) = warnings(it)
+    assert ("stopped by an operator on alpha. Hint: run 'supvisors start shop:web'") in warning
+    it.set_intent("disabled", WEB)
+    assert "'supvisors enable shop:web'" in warnings(it)[0]
+    it.set_intent("stopped", DB)
+    it.report_states(DB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert warnings(it) == [], "all of it is stopped on purpose"
+
+
+def test_warns_when_a_program_runs_although_it_is_recorded_as_stopped() -> None:
+    it = shop(required=False)
+    it.set_intent("stopped", WEB)
+    it.seconds(1)
+    (warning,) = warnings(it)
+    assert warning.startswith(
+        "still running although recorded as stopped (an operator stopped shop:web): "
+        "shop:web on alpha. Hint: "
+    )
+    it.execute_all()
+    assert warnings(it) == []
+
+
+def test_no_warning_when_an_operator_stops_an_optional_program() -> None:
+    it = shop(required=False)
+    it.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert it.application("shop").minor_failure
+    assert warnings(it) == []
+
+
+def test_warning_names_the_failure_strategy_that_stopped_a_program() -> None:
+    it = shop(running_failure_strategy=RunningFailureStrategy.STOP_APPLICATION)
+    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    it.execute_all()
+    assert [each.split(":")[1].split()[0] for each in warnings(it)] == ["db", "web"]
+    assert "STOP_APPLICATION" in warnings(it, DB)[0]
+
+
+def test_no_warning_for_a_program_that_was_never_requested() -> None:
+    it = ManagedCluster(ranks(web=1), {"shop": ApplicationRule(0)}, plain=("tool:tool",))
+    assert warnings(it) == []
+
+
+def test_no_warning_while_a_start_is_in_progress() -> None:
+    it = ManagedCluster(ranks(db=1, web=2))
+    assert it.pending() == ["start shop:db at alpha"]
+    assert warnings(it) == []
+
+
+def test_no_warning_for_a_completed_init_job() -> None:
+    it = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, wait_exit=True)})
+    it.answers[WEB] = (S.STARTING, S.RUNNING, S.EXITED)
+    it.execute_all()
+    assert warnings(it) == []
+
+
+def test_warns_about_duplicate_copies_and_names_the_oldest() -> None:
+    rules = ranks(web=1)
+    it = ManagedCluster(rules, policy=Policy(conciliation=ConciliationStrategy.USER))
+    it.execute_all()
+    it.report_states(WEB, "beta", S.STARTING, S.RUNNING)
+    (warning,) = warnings(it)
+    assert warning.startswith("shop:web has been running on alpha and beta for 0 s, ")
+    assert "--keep HOST shop:web' (the oldest copy is on alpha)" in warning
+    assert warning.endswith("'supvisors status --conflicts'")
+    it.report_states(WEB, "beta", S.STOPPING, S.STOPPED)
+    assert warnings(it) == []
+
+
+def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
+    it = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
+    it.execute_all()
+    assert warnings(it) == []
+    it.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert warnings(it) == [
+        "shop:web is not running on beta, although its rule requires a copy there: it was stopped "
+        f"on beta ({BY_COMMAND.text}). "
+        "Hint: to start it, run 'supvisors start shop:web --address beta'"
+    ]
+    it.set_intent("drained", "beta")
+    assert warnings(it) == []
+
+
+@pytest.mark.parametrize(
+    ("seconds", "words"),
+    [(-1, "0 s"), (119, "119 s"), (120, "2 min"), (7200, "2 h"), (172_800, "2 days")],
+)
+def test_format_duration_chooses_a_suitable_unit(seconds: float, words: str) -> None:
+    assert format_duration(seconds) == words
+
+
+def test_warns_when_a_program_is_removed_from_its_only_allowed_host() -> None:
+    it = shop(addresses=("beta",), required=False)
+    it.update("beta", ["db"])
+    it.run_for(5)  # the update could still add it again
+    (warning,) = warnings(it, WEB)
+    assert "is FATAL" in warning
+    assert "beta does not have the program" in warning
+
+
+def test_warning_names_the_lost_host_and_not_the_replicas_that_were_stopped() -> None:
+    it = ManagedCluster({WEB: ProcessRule(start_sequence=1, single=False)})
+    it.execute_all()
+    for host in (LOCAL, "beta"):
+        it.ask_master("stop_process", WEB, address=host)
+        it.execute_all()
+    it.lose("gamma")
+    (warning,) = warnings(it, WEB)
+    assert "its host gamma was lost" in warning

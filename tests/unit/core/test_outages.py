@@ -1,0 +1,189 @@
+"""An outage raises an alarm even if the cluster is repairing it, and maintenance raises none."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.core.explain.health import MASTER_WAIT_S, assess_health
+from supvisors.core.protocol.inputs import MasterRequest
+from supvisors.core.protocol.messages import Request
+from supvisors.core.protocol.outputs import Publish
+from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
+from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import CheckOutcome
+from tests.support.core.executing import ExecutingCluster
+from tests.unit.core.orchestration.test_no_harm import Shop
+from tests.unit.core.orchestration.test_readiness import checked
+from tests.unit.core.test_alarms import Watched, watched
+from tests.unit.core.test_health import CHECKED, DB, MOVING, REQUIRED, WEB, agreed
+
+SERVICE = replace(MOVING, readiness=CHECKED.readiness)
+KILLED = ExitFacts(signal=9, run_time_ms=500_000)
+REQUIRED_POOL = '<program pattern="^worker"><required>true</required></program>'
+POOL = "worker_0 worker_1 worker_2"
+
+
+def exits(cluster: ExecutingCluster, facts: ExitFacts, *, again: bool) -> None:
+    tap = cluster.nodes["gamma"].tap
+    change = tap.change(
+        "shop",
+        "web",
+        S.EXITED,
+        wall_ns=tap.wall_ns() + tap.seq,
+        expected=facts.code in (0, 2),
+        again=again,
+        exit_facts=facts,
+    )
+    cluster.handle_input("gamma", change)
+
+
+def ready_service() -> Watched:
+    alarms = watched(SERVICE)
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.PASSED)
+    return alarms
+
+
+@pytest.mark.parametrize("by_supervisor", [True, False])
+def test_crashed_service_is_down_until_it_is_ready_again(by_supervisor: bool) -> None:
+    alarms = ready_service()
+    exits(alarms.cluster, KILLED, again=by_supervisor)
+    if by_supervisor:
+        alarms.cluster.report_states(WEB, "gamma", S.STARTING, S.RUNNING)
+    alarms.seconds(20)
+    assert alarms.states() == ["DOWN"]
+    (problem,) = agreed(alarms.cluster)["problems"]
+    assert (problem["cause"], problem["subject"]) == ("process_failed", f"process:{WEB}")
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.LATE)
+    alarms.seconds(3)
+    assert alarms.states() == ["DOWN"]
+    assert [each["cause"] for each in agreed(alarms.cluster)["problems"]] == ["unhealthy"]
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.PASSED)
+    alarms.seconds(3)
+    assert alarms.states() == ["DOWN", "HEALTHY"]
+
+
+@pytest.mark.parametrize(
+    ("rule", "code", "states"), [(MOVING, 0, []), (MOVING, 2, []), (SERVICE, 0, ["DOWN"])]
+)
+def test_restart_after_an_expected_exit_raises_an_alarm_only_for_a_server(
+    rule: ProcessRule, code: int, states: list[str]
+) -> None:
+    alarms = ready_service() if rule.readiness else watched(rule)
+    exits(alarms.cluster, ExitFacts(code=code, run_time_ms=5000), again=True)
+    tap = alarms.cluster.nodes["gamma"].tap
+    change = tap.change("shop", "web", S.STARTING, wall_ns=tap.wall_ns() + tap.seq, restarts=1)
+    alarms.cluster.handle_input("gamma", change)
+    alarms.seconds(8)
+    assert alarms.states() == states
+
+
+def test_service_is_down_until_it_is_ready_after_a_quick_reboot_of_its_host() -> None:
+    alarms = watched(replace(SERVICE, addresses=("gamma",)))
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.PASSED)
+    alarms.cluster.nodes["gamma"].tap.reboot("second")
+    alarms.restart_agent("gamma")
+    alarms.seconds(20)
+    assert alarms.states() == ["DOWN"]
+
+
+@pytest.mark.parametrize("action", ["restart", "reload"])
+def test_crash_from_which_a_service_has_recovered_raises_no_later_alarm(action: str) -> None:
+    alarms = ready_service()
+    exits(alarms.cluster, KILLED, again=True)
+    alarms.cluster.report_states(WEB, "gamma", S.STARTING, S.RUNNING)
+    checked(alarms.cluster, WEB, "gamma", CheckOutcome.PASSED)
+    alarms.seconds(70)
+    if action == "restart":
+        alarms.cluster.request("alpha", "restart_process", WEB)
+    else:
+        checked(alarms.cluster, WEB, "gamma", CheckOutcome.WITHDRAWN)
+    alarms.seconds(8)
+    assert assess_health(alarms.cluster.view("beta")).applications["shop"] == "Progressing"
+    assert alarms.states() == []
+
+
+def test_alarm_waits_for_the_masters_table_only_for_a_limited_time() -> None:
+    alarms = watched(REQUIRED)
+    alarms.cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
+    view = replace(alarms.cluster.view("gamma"), master=None, is_current=False)
+    watch = alarms.watches["gamma"]
+    began_s = alarms.cluster.now
+    raised = [watch.assess(began_s + second, view, ()) for second in range(1, 10)]
+    first = next(second for second, each in enumerate(raised, 1) if each)
+    assert MASTER_WAIT_S <= first <= MASTER_WAIT_S + 2
+
+
+def test_agent_that_starts_without_a_quorum_raises_the_alarm() -> None:
+    alarms = watched(REQUIRED)
+    for host in ("alpha", "beta"):
+        alarms.cluster.nodes[host].is_up = False
+    alarms.cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
+    alarms.restart_agent("gamma")
+    alarms.seconds(30)
+    assert alarms.states() == ["DOWN"]
+
+
+def test_restart_does_not_revive_the_crash_loop_of_a_former_host() -> None:
+    alarms = watched(replace(MOVING, start_sequence=2), db=replace(CHECKED, addresses=("alpha",)))
+    cluster = alarms.cluster
+    checked(cluster, DB, "alpha", CheckOutcome.PASSED)
+    while cluster.where(WEB) == ["gamma"]:
+        exits(cluster, ExitFacts(code=1, run_time_ms=3000), again=False)
+        alarms.seconds(3)
+    alarms.seconds(30)
+    before = list(alarms.states())
+    assert cluster.where(WEB) == ["beta"]
+    cluster.request("alpha", "restart_application", "shop")
+    alarms.seconds(8)
+    assert assess_health(cluster.view("beta")).applications["shop"] is HealthLevel.PROGRESSING
+    assert alarms.states() == before
+
+
+def published(shop: Shop) -> list[ApplicationStatus]:
+    bodies = (each.body for each in shop.outputs if isinstance(each, Publish))
+    return [each for each in bodies if isinstance(each, ApplicationStatus)]
+
+
+@pytest.mark.parametrize(
+    ("failover", "request_"),
+    [
+        ("spread", Request("rolling_restart", tuple(f"shop:{name}" for name in POOL.split()))),
+        ("together", Request("rolling_restart", tuple(f"shop:{name}" for name in POOL.split()))),
+        ("spread", Request("drain", ("beta",))),
+    ],
+)
+def test_replacing_the_workers_of_a_pool_in_turn_is_no_major_failure(
+    failover: str, request_: Request
+) -> None:
+    shop = Shop(POOL, REQUIRED_POOL, failover=failover).started()
+    shop.forget()
+    shop.handle_input(MasterRequest(1, request_))
+    shop.run_for(5)
+    assert len(shop.path("worker_0")) == 2
+    assert published(shop)
+    assert not any(each.major_failure for each in published(shop))
+
+
+def test_spread_pool_has_a_major_failure_only_once_none_of_its_workers_is_ready() -> None:
+    shop = Shop(f"{POOL} web", REQUIRED_POOL, failover="spread").started()
+    for name in POOL.split():
+        assert not published(shop)[-1].major_failure
+        shop.breaks(name)
+        shop.run_for(5)
+        assert published(shop)[-1].minor_failure or published(shop)[-1].major_failure
+    assert published(shop)[-1].major_failure
+
+
+def test_return_to_a_former_host_does_not_revive_its_crash_loop() -> None:
+    alarms = watched(MOVING)
+    cluster = alarms.cluster
+    while cluster.where(WEB) == ["gamma"]:
+        exits(cluster, ExitFacts(code=1, run_time_ms=3000), again=False)
+        alarms.seconds(3)
+    alarms.seconds(30)
+    before = list(alarms.states())
+    cluster.request("alpha", "drain", "beta")
+    alarms.seconds(5)
+    assert (cluster.where(WEB), alarms.states()) == (["gamma"], before)

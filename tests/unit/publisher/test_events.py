@@ -1,0 +1,240 @@
+"""Publisher, journal and event loop together, with a synchronised client.
+
+The tests publish synthetic events, because real processes cannot change state fast enough.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+import zmq
+
+from supvisors.core.protocol.outputs import Publish
+from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
+from supvisors.journal import Journal
+from supvisors.publisher import HOST, Port
+from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX
+from supvisors.publisher.service import EventService
+from supvisors.utils import PROCESS_EVENT_HEADER
+from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.synchroniser import Synchroniser
+from supvisors.wire.sync.watermarks import Cursor
+from tests.support.journal.harness import LARGE, RecordingLog
+from tests.support.ports import free_port
+from tests.support.publisher.harness import TIMEOUT_S, Socket
+
+pytestmark = pytest.mark.also_in("soak")
+
+PROCESSES = 500
+#: The long form, of `make soak`.
+IS_LONG = bool(os.environ.get("SUPVISORS_SOAK"))
+UPDATES = 200_000 if IS_LONG else 20_000
+
+
+class Client:
+    """A synchronised client that reads when it is told to."""
+
+    def __init__(self, port: int, cursor: Cursor | None = None, hwm: int = 1000) -> None:
+        self._context: zmq.Context[Any] = zmq.Context()
+        self._socket: Socket = self._context.socket(zmq.SUB)
+        self._socket.setsockopt(zmq.LINGER, 0)
+        self._socket.setsockopt(zmq.RCVHWM, hwm)
+        self.sync = Synchroniser(f"c{random.randrange(10**9)}", cursor=cursor)
+        self.events: list[tuple[str, str, int]] = []
+        self.gaps: list[Gap] = []
+        self.missed: list[Missed] = []
+        self.has_joined = False
+        self._perform(self.sync.start(time.monotonic()))
+        self._socket.connect(f"tcp://{HOST}:{port}")
+
+    def read(self) -> None:
+        while self._socket.poll(0):
+            self._perform(self.sync.receive(time.monotonic(), self._socket.recv_multipart()))
+        self._perform(self.sync.wake(time.monotonic()))
+
+    def _perform(self, outputs: list[Output]) -> None:
+        for output in outputs:
+            match output:
+                case Subscribe(topic):
+                    self._socket.subscribe(topic)
+                case Unsubscribe(topic):
+                    self._socket.unsubscribe(topic)
+                case Event():
+                    self.events.append(output.id)
+                case Gap():
+                    self.gaps.append(output)
+                case Missed():
+                    self.missed.append(output)
+                case Joined():
+                    self.has_joined = True
+
+    def states(self) -> dict[str, ProcessState]:
+        return {name: item.state for name, item in self.sync.cluster.processes.items()}
+
+    def close(self) -> None:
+        self._socket.close()
+        self._context.term()
+
+
+@dataclass
+class Source:
+    """What the core would ask to be published."""
+
+    states: dict[str, ProcessState] = field(default_factory=dict)
+    number: int = 0
+
+    def change(self, events: EventService) -> None:
+        name = f"p{self.number % PROCESSES}"
+        self.number += 1
+        state = random.choice([ProcessState.RUNNING, ProcessState.STOPPED, ProcessState.FATAL])
+        self.states[f"g:{name}"] = state
+        facts = ProcessFacts(exit_code=1, restarts=self.number)
+        event = ProcessEvent("g", name, state, True, self.number, 0, "alpha")
+        events.publish(Publish(event, ("alpha", "b1", self.number), facts))
+        events.publish(Publish(ProcessStatus("g", name, state, True, self.number), None, facts))
+
+
+@contextmanager
+def opened(port: int, journal: Journal | None) -> Iterator[EventService]:
+    events = EventService([Port(HOST, port)], journal, None, RecordingLog())
+    try:
+        yield events
+    finally:
+        events.close()
+
+
+async def until(condition: Any, client: Client) -> None:
+    deadline = time.monotonic() + TIMEOUT_S * (4 if IS_LONG else 1)
+    while not condition():
+        assert time.monotonic() < deadline
+        client.read()
+        await asyncio.sleep(0.002)
+
+
+def journal_in(directory: Path | None) -> Journal | None:
+    if directory is None:
+        return None
+    deliver = asyncio.get_running_loop().call_soon_threadsafe
+    return Journal(str(directory), LARGE, RecordingLog(), deliver)
+
+
+async def flood(events: EventService, source: Source, count: int) -> None:
+    for number in range(count):
+        source.change(events)
+        if number % 100 == 0:
+            await asyncio.sleep(0)
+
+
+def check_events(client: Client, published: int) -> None:
+    """Check that each published event was either received once or reported in a gap."""
+    assert len(client.events) == len(set(client.events))
+    assert client.events == sorted(client.events)
+    gaps = [gap for gap in client.gaps if gap.header == PROCESS_EVENT_HEADER]
+    assert len(client.events) + sum(gap.last - gap.first + 1 for gap in gaps) == published
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_journal", [True, False])
+def test_client_that_pauses_during_a_flood_reaches_the_correct_state(
+    tmp_path: Path, has_journal: bool
+) -> None:
+    async def run() -> None:
+        port = free_port()
+        source = Source()
+        with opened(port, journal_in(tmp_path if has_journal else None)) as events:
+            client = Client(port, hwm=100)
+            await until(lambda: client.has_joined, client)
+            source.change(events)
+            await until(lambda: client.events, client)
+            await flood(events, source, UPDATES)  # the client does not read meanwhile
+            await until(lambda: client.states() == source.states, client)
+            await until(lambda: _is_settled(client, source), client)
+            check_events(client, source.number)
+            assert client.gaps, "the flood is larger than all queues on its way"
+            if has_journal:
+                assert not [gap for gap in client.gaps if gap.header == PROCESS_EVENT_HEADER]
+            client.close()
+
+    asyncio.run(run())
+
+
+def _is_settled(client: Client, source: Source) -> bool:
+    gaps = [gap for gap in client.gaps if gap.header == PROCESS_EVENT_HEADER]
+    told = len(client.events) + sum(gap.last - gap.first + 1 for gap in gaps)
+    return told >= source.number
+
+
+async def run_incarnation(
+    directory: Path, source: Source, had: list[tuple[str, str, int]], cursor: Cursor | None
+) -> Cursor | None:
+    """Run an agent and a client for a while, and return the client's cursor."""
+    port = free_port()
+    with opened(port, journal_in(directory)) as events:
+        client = Client(port, cursor)
+        await until(lambda: client.has_joined, client)
+        await flood(events, source, 500)
+        await until(lambda: len(had) + len(client.events) == source.number, client)
+        had += client.events
+        cursor = client.sync.cursor
+        assert client.gaps == []
+        client.close()
+        await flood(events, source, 1500)  # nobody is there
+        # the agent that follows publishes its predecessor's last records again
+        source.number -= 5
+    return cursor
+
+
+@pytest.mark.slow
+def test_cursor_resumes_across_restarts_of_client_and_agent(tmp_path: Path) -> None:
+    async def run() -> None:
+        source = Source()
+        had = list[tuple[str, str, int]]()
+        cursor = None
+        for _ in range(3):
+            cursor = await run_incarnation(tmp_path, source, had, cursor)
+        assert [number for _, _, number in had] == list(range(1, len(had) + 1))
+
+    asyncio.run(run())
+
+
+def test_process_facts_are_included_in_the_snapshot() -> None:
+    async def run() -> None:
+        port = free_port()
+        with opened(port, None) as events:
+            Source().change(events)
+            client = Client(port)
+            await until(lambda: client.has_joined, client)
+            assert client.sync.cluster.facts == {"g:p0": ProcessFacts(exit_code=1, restarts=1)}
+            client.close()
+
+    asyncio.run(run())
+
+
+def test_disconnect_for_exceeding_a_limit_produces_a_warning() -> None:
+    async def run() -> None:
+        port = free_port()
+        with opened(port, None) as events, zmq.Context() as context:
+            greedy: Socket = context.socket(zmq.SUB)
+            greedy.setsockopt(zmq.LINGER, 0)
+            for number in range(SUBSCRIPTIONS_MAX + 1):
+                greedy.subscribe(b"%d" % number)
+            greedy.connect(f"tcp://{HOST}:{port}")
+            deadline = time.monotonic() + TIMEOUT_S
+            while not any(
+                (each.code, each.item) == ("event_clients_closed", "too many subscriptions")
+                for each in events.warnings()
+            ):
+                assert time.monotonic() < deadline
+                await asyncio.sleep(0.01)
+            greedy.close()
+
+    asyncio.run(run())

@@ -1,0 +1,281 @@
+"""Each file that the agent or the HTTP server writes is retried until the disk accepts it."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import time
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import zmq
+
+from supvisors.bus import LocalAgent
+from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.zmq import engine as engine_module
+from supvisors.bus.zmq.engine import ZmqEngine
+from supvisors.core.protocol.messages import Fence, RosterEntry
+from supvisors.journal import HistoryEntry, Journal, pending_journal, write_buffer
+from supvisors.journal import journal as journal_module
+from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
+from supvisors.keys import KeyStore
+from supvisors.keys.pairs import new_pair
+from supvisors.publisher.service import EventService
+from supvisors.storage import background_save
+from supvisors.storage.background_save import BackgroundSaver
+from supvisors.storage.record_file import FENCES, StateFile
+from supvisors.system.log import Log
+from supvisors.system.mapped_position import MappedPosition
+from supvisors.system.position_file import PositionFile
+from supvisors.web.hooks import store as store_module
+from supvisors.web.hooks.store import HookStore
+from tests.support.disks import Disk, mounted_disk
+from tests.support.journal.harness import LARGE, JournalHarness, RecordingLog, now_ms, sources
+from tests.support.live.harness import TIMEOUT_S, wait_for
+from tests.support.ports import internal_port
+from tests.unit.publisher.test_events import Source
+
+pytestmark = pytest.mark.needs("mount")
+
+FENCED = (Fence("beta", 1, True, "alpha"),)
+UNFENCED = (Fence("beta", 2, False, "alpha"),)
+IDENTITY = "0123456789abcdef"
+
+
+@pytest.fixture
+def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
+    for module in (background_save, journal_module, pending_journal):
+        monkeypatch.setattr(module, "RETRY_S", 0.01)
+    monkeypatch.setattr(background_save, "PATIENCE_S", TIMEOUT_S)
+    with mounted_disk(tmp_path / "disk", size_mb=2) as mounted:
+        yield mounted
+
+
+@pytest.fixture(params=["fill", "make_read_only"])
+def bad_disk(disk: Disk, request: pytest.FixtureRequest) -> Disk:
+    getattr(disk, request.param)()
+    return disk
+
+
+async def _until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(TIMEOUT_S):
+        while not condition():
+            await asyncio.sleep(0.01)
+
+
+def test_latest_records_are_saved_when_the_disk_recovers(bad_disk: Disk) -> None:
+    log = RecordingLog()
+    saver = BackgroundSaver(str(bad_disk.path), FENCES, log)
+    saver.save(FENCED)
+    saver.save(UNFENCED)
+    assert saver.warnings()[0].code == "state_file_error"
+    bad_disk.repair()
+    wait_for(lambda: not saver.warnings(), "the warning ends")
+    assert StateFile(str(bad_disk.path), FENCES).load() == UNFENCED
+    assert sum("cannot be written" in line for line in log.lines) == 1
+
+
+def test_records_are_saved_at_exit_if_space_was_just_freed(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(background_save, "RETRY_S", 3600.0)
+    disk.fill()
+    saver = BackgroundSaver(str(disk.path), FENCES, Log())
+    saver.save(FENCED)
+    disk.repair()
+    saver.close()
+    assert StateFile(str(disk.path), FENCES).load() == FENCED
+
+
+def test_position_file_is_written_on_retry_after_the_disk_recovers(bad_disk: Disk) -> None:
+    path = str(bad_disk.path / "mark")
+    with closing(PositionFile(path)) as mark:
+        mark.write(IDENTITY, 7)
+        assert mark.error is not None
+        bad_disk.repair()
+        mark.retry()
+        assert PositionFile(path).read() == (IDENTITY, 7)
+
+
+def test_a_mapped_position_on_a_full_disk_does_not_cause_sigbus(disk: Disk) -> None:
+    with closing(MappedPosition(str(disk.path / "early"))) as early:
+        disk.fill()
+        with closing(MappedPosition(str(disk.path / "late"))) as late:
+            for position in (early, late):
+                position.write(IDENTITY, 7)
+                assert position.read() == (IDENTITY, 7)
+
+
+def test_journal_warns_and_recovers_if_the_disk_is_full_at_its_first_event(disk: Disk) -> None:
+    with closing(JournalHarness(disk.path)) as it:
+        disk.fill()
+        it.add(1)
+        it.until(it.journal.warnings)
+        disk.repair()
+        it.settle()
+
+
+def test_journal_warning_clears_on_disk_recovery_if_only_history_entries_were_pending(
+    disk: Disk,
+) -> None:
+    with closing(JournalHarness(disk.path)) as it:
+        disk.fill()
+        it.journal.add_history(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
+        it.until(it.journal.warnings)
+        disk.repair()
+        it.until(lambda: not it.journal.warnings())
+
+
+def test_a_journal_that_fails_to_open_leaks_no_descriptor(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The database opens, and the second spool file does not.
+    monkeypatch.setattr("supvisors.journal.spool.NAMES", ("spool.0", "missing/spool.1"))
+    with pytest.raises(FileNotFoundError) as caught:
+        JournalHarness(disk.path)
+    assert caught.traceback  # it keeps the objects alive
+    links = [path.resolve() for path in Path("/proc/self/fd").iterdir()]
+    assert [link for link in links if link.is_relative_to(disk.path)] == []
+
+
+def _events_without_a_journal_yet(directory: Path) -> EventService:
+    deliver = asyncio.get_running_loop().call_soon_threadsafe
+
+    def open_journal() -> Journal:
+        return Journal(str(directory), LARGE, RecordingLog(), deliver)
+
+    with pytest.raises(OPEN_ERRORS) as caught:
+        open_journal()
+    pending = PendingJournal(str(directory), open_journal, caught.value, RecordingLog(), deliver)
+    return EventService([], pending, None, RecordingLog())
+
+
+def test_journal_opened_after_disk_recovery_continues_with_a_gap_for_dropped_events(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(write_buffer, "COUNT_MAX", 3)
+    with closing(JournalHarness(disk.path)) as before:
+        before.add(1)
+        identity = before.journal.safe[0]
+    disk.fill()
+
+    async def scenario() -> None:
+        source = Source(number=1)
+        with closing(_events_without_a_journal_yet(disk.path)) as events:
+            for _ in range(5):
+                source.change(events)
+            assert "2 events are missing" in events.warnings()[1].title
+            disk.repair()
+            await _until(lambda: events.own_position == (identity, 4))
+            source.change(events)
+            (warning,) = map(str, events.warnings())
+            assert "2 events are missing" in warning
+
+    asyncio.run(scenario())
+    with closing(JournalHarness(disk.path)) as after:
+        assert sources(after.read()) == [(n, "alpha", "b1", n) for n in (1, 2, 3, 4, 7)]
+
+
+def test_buffered_events_are_saved_at_exit_if_space_was_just_freed(
+    bad_disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pending_journal, "RETRY_S", 3600.0)
+    monkeypatch.setattr(pending_journal, "CLOSE_TIMEOUT_S", TIMEOUT_S)
+
+    async def scenario() -> None:
+        with closing(_events_without_a_journal_yet(bad_disk.path)) as events:
+            Source().change(events)
+            bad_disk.repair()
+
+    asyncio.run(scenario())
+    with closing(JournalHarness(bad_disk.path)) as after:
+        assert sources(after.read()) == [(1, "alpha", "b1", 1)]
+
+
+def test_hook_state_is_saved_when_the_disk_recovers(
+    bad_disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(store_module, "SAVE_PERIOD_S", 0.01)
+
+    async def scenario() -> None:
+        store = HookStore(str(bad_disk.path), Log())
+        task = asyncio.create_task(store.run())
+        store.state.speaker_pid = 7
+        store.changed()
+        await _until(lambda: store.warnings)
+        bad_disk.repair()
+        await _until(lambda: not store.warnings)
+        assert HookStore(str(bad_disk.path), Log()).state.speaker_pid == 7
+        task.cancel()
+
+    asyncio.run(scenario())
+
+
+@asynccontextmanager
+async def _engine(store: KeyStore) -> AsyncIterator[ZmqEngine]:
+    context: zmq.Context[Any] = zmq.Context()
+    own = Endpoint("alpha", "127.0.0.1", internal_port())
+    agent = LocalAgent("one", lambda *_: None, lambda _: None)
+    try:
+        with closing(
+            ZmqEngine(context, own, [], (store.load(), store), agent, RecordingLog())
+        ) as engine:
+            yield engine
+    finally:
+        context.destroy(linger=0)
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_the_key_of_an_added_or_removed_host_is_updated_on_retry(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch, is_removed: bool
+) -> None:
+    monkeypatch.setattr(engine_module, "FAREWELL_S", 0)
+    monkeypatch.setattr(engine_module, "KEY_RELOAD_DELAY_S", 0)
+    store = KeyStore(str(disk.path))
+    store.init()
+    key, _ = new_pair()
+    if is_removed:
+        store.add("beta", key)
+    disk.make_read_only()
+    entry = RosterEntry(
+        "beta", 1, "127.0.0.1", internal_port(), key, time.time_ns(), "alpha", is_removed
+    )
+
+    async def scenario() -> None:
+        async with _engine(store) as engine:
+
+            def warning_text() -> str:
+                engine.poll()
+                return " ".join(map(str, engine.shared_warnings()))
+
+            engine.update_roster([entry])
+            await _until(lambda: os.strerror(errno.EROFS) in warning_text())
+            disk.repair()
+            await _until(lambda: not warning_text())
+
+    asyncio.run(scenario())
+    assert store.peers() == ({} if is_removed else {"beta": key})
+
+
+def test_the_log_file_reports_how_many_lines_it_lost(
+    bad_disk: Disk, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = bad_disk.path / "agent.log"
+    with closing(Log()) as log:
+        log.to_file(str(path), 1000, 1)
+        for _ in range(3):
+            log.write("info", "lost")
+        assert log.warnings()[0].code == "log_not_written"
+        bad_disk.repair()
+        log.retry()
+        assert log.warnings() == []
+        log.write("info", "saved")
+    notice, last = path.read_text().strip().splitlines()
+    assert "lost_lines=3" in notice
+    assert last.endswith("info saved")
+    printed = capsys.readouterr()
+    assert (printed.out.count("info lost"), printed.err) == (3, "")

@@ -1,0 +1,169 @@
+"""Runs the real runner on sample tests, with a PATH that has no tools."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.support.runner.requirements import LONG_TARGETS, REQUIREMENTS
+from tests.support.runner.suites import INTEGRATION, SMOKE, SUITES
+from tests.support.tree import ROOT
+
+SAMPLE = """
+import os
+import pytest
+
+def test_plain():
+    print("noise from a passing test")
+
+@pytest.mark.xfail
+def test_known_fault():
+    assert False
+
+@pytest.fixture
+def memcheck():
+    raise RuntimeError("the fixture of a skipped test was started")
+
+@pytest.mark.needs("valgrind")
+def test_memcheck(proxy):
+    pass
+
+@pytest.mark.long("live-long")
+@pytest.mark.needs("java")
+def test_endurance():
+    pass
+"""
+
+
+@dataclass
+class Run:
+    status: int
+    output: str
+    summary: str
+
+
+def run(folder: Path, source: str, *arguments: str, workers: int = 0, **variables: str) -> Run:
+    sample = folder / "test_sample.py"
+    sample.write_text(source)
+    (folder / "nice").symlink_to(str(shutil.which("nice")))
+    unset = {"CI", *LONG_TARGETS.values()}
+    environment = {name: value for name, value in os.environ.items() if name not in unset}
+    command = [sys.executable, "-m", "tests.support.runner", f"--logs={folder}", str(sample)]
+    command += [f"--numprocesses={workers}", f"--rootdir={folder}", f"--confcutdir={folder}"]
+    done = subprocess.run(
+        [*command, *arguments],
+        cwd=ROOT,
+        env=environment | {"PATH": str(folder)} | variables,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return Run(done.returncode, done.stdout + done.stderr, (folder / "summary.txt").read_text())
+
+
+@pytest.mark.slow
+def test_summary_lists_missing_tools_apart_from_long_tests(tmp_path: Path) -> None:
+    done = run(tmp_path, SAMPLE)
+    assert done.status == 0, done.output
+    assert "\n1 passed, 1 skipped, 1 xfailed\n" in done.summary
+    assert f"valgrind (1 test): {REQUIREMENTS['valgrind'].fix}" in done.output
+    assert "1 test: make live-long" in done.output
+    assert REQUIREMENTS["java"].fix not in done.output
+    assert "noise" not in done.output
+    assert re.search(r"\d test_sample.py::test_plain", (tmp_path / "durations.txt").read_text())
+
+
+@pytest.mark.slow
+def test_missing_tool_fails_in_ci_but_long_test_does_not(tmp_path: Path) -> None:
+    done = run(tmp_path, SAMPLE, CI="true")
+    assert done.status == 1, done.output
+    assert "\n1 failed, 1 passed, 1 xfailed\n" in done.summary
+    assert f"valgrind (1 test): {REQUIREMENTS['valgrind'].fix}" in done.output
+
+
+@pytest.mark.slow
+def test_main_suite_does_not_need_the_tools_of_the_extra_suite_in_ci(tmp_path: Path) -> None:
+    done = run(tmp_path, SAMPLE, "--suite=main", CI="true")
+    assert done.status == 0, done.output
+    assert "\n1 passed, 1 xfailed\n" in done.summary
+    assert "valgrind" not in done.output
+
+
+@pytest.mark.slow
+def test_failures_and_worker_crashes_are_reported_in_full(tmp_path: Path) -> None:
+    source = (
+        "import os\n"
+        "def test_sum():\n    print('a clue')\n    assert 1 + 1 == 3\n"
+        "def test_crash():\n    os._exit(1)\n"
+    )
+    done = run(tmp_path, source, "--dist=load", workers=1)
+    assert done.status == 1
+    assert done.output.endswith(done.summary)
+    assert "\n2 failed\n" in done.summary
+    assert "test_sample.py:4 assert 1 + 1 == 3\n    assert (1 + 1) == 3" in done.summary
+    assert "crashed" in done.summary
+    assert "a clue" in done.output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        ("import no_such_module", "    ModuleNotFoundError: No module named 'no_such_module'"),
+        (SAMPLE.replace("valgrind", "valgrint"), "unknown requirement 'valgrint'"),
+        ("", "no test"),
+    ],
+    ids=["import error", "unknown requirement", "empty"],
+)
+def test_run_fails_when_no_test_could_start(tmp_path: Path, source: str, expected: str) -> None:
+    done = run(tmp_path, source)
+    assert done.status == 1
+    assert expected in done.output
+
+
+def collect(*arguments: str) -> list[str]:
+    command = [sys.executable, "-m", "pytest", "--collect-only", "--quiet", *arguments]
+    lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
+    return [line for line in lines if line.startswith("tests/")]
+
+
+@pytest.mark.slow
+def test_each_test_is_in_one_suite_and_the_main_suite_covers_each_component() -> None:
+    main, extra = (
+        collect(f"--suite={suite}", "--group=cpu") + collect(f"--suite={suite}", "--group=timed")
+        for suite in SUITES
+    )
+    assert sorted(main + extra) == sorted(collect())
+    files = {ROOT / test.partition("::")[0] for test in main}
+    smoke_tests = set(SMOKE.rglob("test_*.py"))
+    assert smoke_tests
+    assert {file for file in files if file.is_relative_to(INTEGRATION)} == smoke_tests
+
+
+@pytest.mark.parametrize("failing", ["", "test", "test-extra", "lint"])
+def test_ci_runs_each_target_once_and_ends_with_all_results(tmp_path: Path, failing: str) -> None:
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+    (tmp_path / "Makefile").write_text(
+        "test: main\ntest-extra: extra\n"
+        f"test test-extra lint:\n\t@echo ran $@; test $@ != '{failing}'\n"
+        "main extra:\n\t@cd build/test-logs && mkdir $@ && echo summary $@ >$@/summary.txt\n"
+    )
+    done = subprocess.run(tmp_path / ".ci/run", capture_output=True, text=True, check=False)
+    assert done.returncode == bool(failing), done.stderr
+    steps = re.findall(r"^(?:ran|summary) (.*)", done.stdout, re.M)
+    assert steps == ["test", "test-extra", "lint", *SUITES]
+
+
+def test_workflow_covers_every_supported_python_version() -> None:
+    classifiers = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
+    workflow = (ROOT / ".github/workflows/tests.yml").read_text()
+    (versions,) = re.findall(r"^ +python: \[(.*)\]$", workflow, re.M)
+    assert re.findall(r"3\.\d+", versions) == re.findall(r":: (3\.\d+)", " ".join(classifiers))
