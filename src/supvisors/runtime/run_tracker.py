@@ -137,6 +137,8 @@ class RunTracker:
         self._health_restarting: set[str] = set()
         #: When each program's current or last process was spawned or adopted.
         self._spawned_s: dict[str, float] = {}
+        #: How a service's last run had ended, before a local command changed its report.
+        self._interruptions: dict[str, Phase] = {}
         #: When the host lost contact with the cluster, or None while it has a master.
         self._silent_since_s: float | None = None
 
@@ -372,6 +374,7 @@ class RunTracker:
         """Record the stop of a program for which `is_between_runs` is true; see `stop_locally`."""
         if (run := self._interrupted_run(namespec)) is not None:
             self._begin_successor(namespec, run)
+            self._interruptions[namespec] = run.phase
         self.stop_locally(namespec, caller, is_trusted=is_trusted)
 
     # --- `supervisorctl start` under `failover` --------------------------------------------
@@ -418,12 +421,30 @@ class RunTracker:
             return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
         if instruction.self_fence_s:
             return Rejection.SELF_FENCED
-        siblings = self._group_of(namespec)
-        has_left = self._has_left(instruction) or any(
-            each.shares_host and each.is_sequenced and self._has_left(each) for each in siblings
-        )
+        has_left = any(map(self._has_left, self._unit_of(namespec)))
         was_here = instruction.is_assigned_here or self.run(namespec) is not None
         return None if was_here and not has_left else Rejection.NOT_HOME
+
+    def awaits_location(self, namespec: str) -> bool:
+        """Return whether a start should wait until this host knows where the program belongs.
+
+        If all services have failed here, the master moves them without a command to this host.
+        """
+        if rejection := self.why_not_in_place(namespec):
+            return rejection is not Rejection.ELSEWHERE
+        services = [e for e in self._unit_of(namespec) if e.keeps_running and not e.is_held]
+        return bool(services) and all(
+            not each.is_assigned_here and self._last_phase(each.namespec) in _INTERRUPTED
+            for each in services
+        )
+
+    def _unit_of(self, namespec: str) -> list[Instruction]:
+        siblings = (e for e in self._group_of(namespec) if e.shares_host and e.is_sequenced)
+        return [self.instruction(namespec), *siblings]
+
+    def _last_phase(self, namespec: str) -> Phase | None:
+        run = self.run(namespec)
+        return self._interruptions.get(namespec, run.phase if run else None)
 
     def _group_of(self, namespec: str) -> list[Instruction]:
         prefix = f"{namespec.partition(':')[0]}:"
@@ -434,10 +455,20 @@ class RunTracker:
 
         A member receives the stop command of a move earlier than the new host.
         """
-        run = self.run(instruction.namespec)
-        was_taken = run is not None and run.phase is Phase.STOPPED_BY_COMMAND
+        was_taken = self._last_phase(instruction.namespec) is Phase.STOPPED_BY_COMMAND
         is_moving = was_taken and not instruction.is_assigned_here
         return not instruction.is_held and (is_moving or bool(instruction.assigned_to))
+
+    def retry_failed(self, namespec: str) -> bool:
+        """Have the master retry a failed service that may have moved; return whether it is one."""
+        run = self._interrupted_run(namespec)
+        if run is None or run.phase is Phase.STOPPED_BY_COMMAND:
+            return False
+        if not self.awaits_location(namespec):
+            return False
+        self._interruptions[namespec] = run.phase
+        self._update(namespec, phase=Phase.STOPPED_BY_UPDATE)
+        return True
 
     def withdraw_stop(self, namespec: str) -> bool:
         """Undo a `supervisorctl stop` on this host; return whether there was one.
@@ -925,6 +956,7 @@ class RunTracker:
 
     def _begin(self, namespec: str, run: Run) -> None:
         self._autostart_handled.add(namespec)
+        self._interruptions.pop(namespec, None)
         self._forget_local_stop(namespec)
         self._learn(namespec, run)
         if (previous := self.run(namespec)) and (previous.health_restarts or previous.error):

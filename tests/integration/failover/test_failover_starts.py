@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from xmlrpc.client import Fault
@@ -58,14 +57,6 @@ def move_to(hosts: Cluster, home: str) -> None:
         hosts.by_name["hub"].rpc().supvisors.move_process("shop:*", home)
 
 
-def knows_home(hosts: Cluster, name: str, home: str) -> bool:
-    saved = json.loads((hosts.by_name[name].directory / "state/instructions.json").read_text())
-    assigned = {
-        each["namespec"]: each["assigned_to"] for each in saved["instructions"][0]["programs"]
-    }
-    return all(assigned[each] == ("" if name == home else home) for each in SERVICES)
-
-
 def fault_of_start(hosts: Cluster, name: str, namespec: str) -> Fault:
     with pytest.raises(Fault) as caught:
         hosts.by_name[name].rpc().supervisor.startProcess(namespec)
@@ -85,8 +76,6 @@ def test_restart_on_all_hosts_keeps_the_home(
 ) -> None:
     move_to(hosts, home)
     before = pids_at(hosts, home)
-    # An earlier restart can undo the move; see docs/known-issues.md.
-    wait_for(lambda: all(knows_home(hosts, name, home) for name in NAMES), hosts.logs)
     with ThreadPoolExecutor(at_once) as pool:
         list(pool.map(lambda name: ctl(hosts, name, f"restart {target}"), NAMES))
     assert pids_at(hosts, home).isdisjoint(before)

@@ -18,7 +18,6 @@ from supvisors.plugin.rpc.callers import is_local
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.tap.process_hooks import ProcessHooks
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runtime.run_tracker import Rejection
 
 #: How long a start waits for an agent and a master, and for the master's command.
 CLUSTER_WAIT_S: Final = 10.0
@@ -72,13 +71,10 @@ class FailoverStart:
             yield from self._start_by_request()
         elif not tracker.has_master:
             yield from self._start_in_place()
-        elif tracker.withdraw_stop(self._name):
+        elif tracker.withdraw_stop(self._name) or tracker.retry_failed(self._name):
             yield from self._await_command()
         else:  # the same script may be restarting the program on its host
-            settled = (None, Rejection.ELSEWHERE)
-            yield from _until(
-                lambda: tracker.why_not_in_place(self._name) in settled, CLUSTER_WAIT_S
-            )
+            yield from _until(lambda: not tracker.awaits_location(self._name), CLUSTER_WAIT_S)
             yield from self._start_in_place()
 
     def _start_by_request(self) -> _Steps:
