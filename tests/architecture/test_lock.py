@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 
 from packaging.requirements import Requirement
 
+from tests.support.lock_file import entries
 from tests.support.tree import ROOT
 from tools.sbom import sbom
 
@@ -23,13 +24,6 @@ def needed() -> list[Requirement]:
     extras = project["optional-dependencies"]
     texts = project["dependencies"] + extras["http"] + extras["top"] + extras["nats"]
     return [Requirement(text) for text in texts]
-
-
-def entries() -> dict[str, str]:
-    """Return the lock file's entry for each package, by name."""
-    text = (ROOT / "requirements.lock").read_text()
-    found = re.split(r"^(?=[a-z])", text, flags=re.M)[1:]
-    return {entry.partition("==")[0]: entry for entry in found}
 
 
 def artifacts() -> Iterator[str]:

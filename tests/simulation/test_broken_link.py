@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.domain.model import Topology
-from tests.simulation.test_clones import DIRECTORS, MESH, STAR, Cluster, agent_of
+from tests.support.sim.clone_world import DIRECTORS, MESH, STAR, Cluster, agent_of
 
 DB = "shop:db"
 

@@ -13,12 +13,12 @@ from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import CompleteRequest, LogEntry, Output
 from supvisors.core.protocol.records import DIRECTORS_KEY
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
-from tests.simulation.test_storage import FIRST, Cluster, has
 from tests.support.checker.history import NEVER
 from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.host import Agent
 from tests.support.sim.liveness import POLL_INTERVAL_S
 from tests.support.sim.star_world import StarWorld
+from tests.support.sim.table_world import FIRST, Cluster, has
 from tests.support.sim.workload import Program, Workload
 
 pytestmark = pytest.mark.slow

@@ -5,7 +5,7 @@ from __future__ import annotations
 from supvisors.core.protocol.inputs import MasterRequest, SetFence
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import HostRecord
-from tests.simulation.test_clones import DIRECTORS, NATS, Cluster, agent_of, runs_db
+from tests.support.sim.clone_world import DIRECTORS, NATS, Cluster, agent_of, runs_db
 
 
 def master_of(cluster: Cluster, name: str) -> str | None:

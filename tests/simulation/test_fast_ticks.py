@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.test_self_fence import MESH, cluster, endings
 from tests.support.sim.faults import Fault
+from tests.support.sim.self_fence import MESH, cluster, endings
 
 
 @pytest.mark.parametrize("host", ["alpha", "gamma"])

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.test_storage import FIRST, Cluster
 from tests.support.sim.storage import Stream
+from tests.support.sim.table_world import FIRST, Cluster
 from tests.support.sim.workload import Program, Workload
 
 SLOW_TO_STOP = Workload(programs={("shop", "web"): Program(autostart=1.0, stop_time_s=(3.0, 3.0))})

@@ -16,13 +16,13 @@ from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.outputs import LogEntry, Output, Publish
 from supvisors.domain.model import ProcessStatus
 from supvisors.journal.system_history import SystemHistory
-from tests.integration.web.test_hook_damping import Receiver
 from tests.support.checker.history import Action
 from tests.support.rules.harness import book, in_application
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Agent
 from tests.support.sim.workload import Program, Workload
 from tests.support.sim.world import World
+from tests.support.web.hooks import Receiver
 
 pytestmark = pytest.mark.also_in("soak")
 

@@ -2,74 +2,23 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 from typing import Final
 
 import pytest
 
-from supvisors.core import PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.orchestration.host_leases import HostLeases
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy, Topology
+from supvisors.domain.model import Topology
 from tests.support.checker.history import Ending, Run
-from tests.support.sim.faults import NAMES, Fault, Plan
+from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.runs import run_world
-from tests.support.sim.star_world import StarWorld
-from tests.support.sim.workload import Program, Workload
+from tests.support.sim.self_fence import MESH, NATS, STAR, cluster, endings
 from tests.support.sim.world import World
 
 pytestmark = pytest.mark.also_in("soak")
 
-MESH: Final = Topology.MESH
-STAR: Final = Topology.STAR
-NATS: Final = Topology.NATS
 LONG: Final = pytest.mark.long("soak")
-#: The shortest time that `supvisors check` accepts with the default options.
-SELF_FENCE_S: Final = {MESH: 16, STAR: 16, NATS: 26}
-
-
-def cluster(
-    topology: Topology,
-    host: str,
-    *faults: Fault,
-    is_fenced: bool = True,
-    seed: int = 1,
-    is_fast: bool = False,
-) -> World:
-    """Return a cluster whose first master is alpha, and in which a program starts on `host`.
-
-    Outside a mesh, delta is a member. The program takes nearly all of its `stopwaitsecs` to stop.
-    """
-    directors = NAMES[:3]
-    names = directors if topology is MESH else NAMES[:4]
-    heal_s = 1.0 + max(fault.at_s + fault.for_s for fault in faults) if faults else 0.0
-    starts_s = dict.fromkeys(names, 0.0)
-    tick_s, fence_s = (0.25, 4) if is_fast else (1.0, SELF_FENCE_S[topology])
-    plan = Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(tick_s), faults, heal_s)
-    rule = ProcessRule(
-        start_sequence=1,
-        addresses=(host, *(name for name in reversed(names) if name != host)),
-        running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
-        self_fence=fence_s if is_fenced else 0,
-    )
-    workload = Workload(
-        programs={("shop", "db"): Program(autorestart="always", stop_time_s=(9.0, 9.0))},
-        process_rules={"shop:db": rule},
-        application_rules={"shop": ApplicationRule(1)},
-    )
-    if topology is MESH:
-        return World(seed, plans=lambda _rng: plan, workload=workload)
-    plan = replace(plan, topology=topology, directors=directors)
-    return StarWorld(seed, plans=lambda _rng: plan, workload=workload)
-
-
-def endings(world: World) -> list[tuple[str, Ending | None]]:
-    """Run a simulation that must need no exemption; return the host and the end of each run."""
-    outcome = run_world(world)
-    assert not outcome.failures, outcome
-    assert not outcome.exemptions
-    return [(run.host, run.ending) for run in world.history.runs]
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
-from dataclasses import replace
+from collections.abc import Iterator
 
 import pytest
 
@@ -13,31 +12,22 @@ from supvisors.bus.nats.jetstream import api_request
 from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.bus.nats.table_stream import TableStream
-from supvisors.core import PeerLimits
 from supvisors.core.protocol.inputs import (
-    Input,
     RecoverQuorum,
     TableStreamLost,
     TableStreamRead,
     TableStreamWritten,
-    Wake,
 )
-from supvisors.core.protocol.outputs import Output, SaveTable, SendTableMessage, TableStreamOutput
+from supvisors.core.protocol.outputs import SaveTable, SendTableMessage, TableStreamOutput
 from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.core.replication.quorum import Quorum
 from supvisors.domain.model import Topology
 from supvisors.system.log import Log
 from tests.support.live.nats_setup import servers
-from tests.support.sim.faults import NAMES, Fault, Plan
-from tests.support.sim.host import Agent
+from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.invariant import InvariantError
-from tests.support.sim.star_world import StarWorld
 from tests.support.sim.storage import Stream
-from tests.support.sim.workload import Program, Workload
-
-SITE = Workload(programs={("shop", "web"): Program(autostart=1.0)})
-FIRST = ApplicationRecord("first")
-SECOND = ApplicationRecord("second")
+from tests.support.sim.table_world import FIRST, SECOND, Cluster, has
 
 
 class RealStream(Stream):
@@ -64,90 +54,6 @@ class RealStream(Stream):
     def purge(self) -> None:
         subject = api("DELETE", self._subjects.table_stream)
         self.loop.run_until_complete(api_request(self.connection, subject, b""))
-
-
-class Cluster(StarWorld):
-    """A cluster that has a master, and no faults except those that a test injects."""
-
-    def __init__(
-        self,
-        count: int = 3,
-        stream: Stream | None = None,
-        quorum: int | None = None,
-        *,
-        names: tuple[str, ...] = (),
-        workload: Workload = SITE,
-    ) -> None:
-        names = names or NAMES[:count]
-        plan = Plan(False, dict.fromkeys(names, names), {}, PeerLimits(), (), 1e6)
-        if stream is not None:
-            plan = replace(plan, topology=Topology.NATS, directors=names)
-        super().__init__(1, plans=lambda _: plan, workload=replace(workload, quorum=quorum))
-        self.nats.table = stream or self.nats.table
-        self.outputs: list[Output] = []
-        self.start(*names)
-        self.wait(lambda: self.masters() != [])
-        self.pass_time(2.0)
-
-    def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
-        super().after(agent, input_, outputs)
-        self.outputs += outputs
-
-    def agent(self, name: str) -> Agent:
-        agent = self.hosts[name].agent
-        assert agent is not None
-        return agent
-
-    def masters(self) -> list[Agent]:
-        agents = [host.agent for host in self.hosts.values() if host.agent is not None]
-        return [agent for agent in agents if agent.core.table.is_writable]
-
-    @property
-    def master(self) -> Agent:
-        self.wait(lambda: len(self.masters()) == 1)
-        return self.masters()[0]
-
-    def pass_time(self, seconds: float) -> None:
-        self.scheduler.run(self.scheduler.now_s + seconds)
-
-    def wait(self, condition: Callable[[], bool]) -> None:
-        deadline_s = self.scheduler.now_s + 60.0
-        while not condition():
-            assert self.scheduler.step(deadline_s), "timed out"
-
-    def start(self, *names: str) -> None:
-        for name in names:
-            self.hosts[name].start_supervisord()
-
-    def cut_power(self, *names: str) -> None:
-        for name in names:
-            self.hosts[name].lose_power()
-
-    def shut_down(self, name: str) -> None:
-        self.hosts[name].stop_supervisord("shutdown", spare_agent=False)
-        self.pass_time(5.0)
-
-    def write(self, *records: ApplicationRecord, at: Agent | None = None) -> Agent:
-        master = at or self.master
-        for record in records:
-            master.core.table.write(record)
-        master.handle_input(Wake())
-        return master
-
-    def commit(self, *records: ApplicationRecord, at: Agent | None = None) -> None:
-        master = self.write(*records, at=at)
-        self.wait(lambda: master.core.table.is_committed(records[-1].key))
-        assert master.core.table.is_writable
-
-    def codes(self, name: str) -> set[str]:
-        return {each.code for each in self.agent(name).view.notices}
-
-    def warnings(self, name: str) -> str:
-        return " ".join(self.agent(name).view.warnings)
-
-
-def has(agent: Agent, *records: ApplicationRecord) -> bool:
-    return all(agent.core.table.stored.get(record.key) == record for record in records)
 
 
 @pytest.fixture(scope="module")

@@ -18,12 +18,12 @@ from supvisors.domain.model import (
     SupvisorsState,
     Topology,
 )
-from tests.simulation.test_storage import FIRST, SECOND, Cluster, has
 from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.checker.history import NEVER, Action
 from tests.support.sim.faults import NAMES
 from tests.support.sim.nats_servers import POLL_INTERVAL_S
 from tests.support.sim.star_watch import StarWatch
+from tests.support.sim.table_world import FIRST, SECOND, Cluster, has
 from tests.support.sim.workload import Program, Workload
 
 pytestmark = pytest.mark.slow

@@ -19,8 +19,8 @@ from typing import Final
 import pytest
 
 from supvisors.domain.model import ProcessState
-from tests.integration.clients.test_three_live import commands_of_all, wait_for_events
 from tests.support.client.followers import Follower, FollowerLog, Followers
+from tests.support.client.languages import commands_of_all, wait_for_events
 from tests.support.live import eventlog
 from tests.support.live.cluster import QUICK, Cluster, cluster
 from tests.support.live.harness import wait_for

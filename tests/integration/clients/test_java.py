@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import re
 import subprocess
 import zipfile
@@ -12,8 +11,15 @@ from pathlib import Path
 import pytest
 
 from supvisors import __version__
-from tests.support.client.builds import build_lock, run
 from tests.support.client.harness import BODIES, Publisher
+from tests.support.client.java import (
+    JARS,
+    PRINT_EVENTS,
+    TARGET,
+    build,
+    jar,
+    main_class,
+)
 from tests.support.client.lines import PYTHON_EXAMPLE, Program, differences, expected, play, vectors
 from tests.support.client.program import running
 from tests.support.tree import ROOT
@@ -21,38 +27,7 @@ from tests.support.wire.vectors import VALID
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]
 
-SOURCE = ROOT / "clients" / "java"
-TARGET = SOURCE / "target"
-#: What the names of the jars have after the version.
-JARS = ("", "-all", "-plain", "-sources", "-javadoc")
-MAVEN = ("mvn", "--batch-mode", "--quiet", "--file", str(SOURCE / "pom.xml"))
 PAGES = (ROOT / "docs" / "java-client.md", ROOT / "docs" / "event-port.md")
-PRINT_EVENTS = "org.supvisors.event.examples.PrintEvents"
-FOLLOW_CLUSTER = "org.supvisors.event.examples.FollowCluster"
-
-
-@functools.cache
-def build() -> None:
-    """Build the jars if one is missing or older than its sources.
-
-    `make` builds them beforehand, so this only matters when these tests run on their own.
-    """
-    with build_lock("java"):
-        _build()
-
-
-def _build() -> None:
-    made_of = [SOURCE / "pom.xml", *(SOURCE / "src").rglob("*.*")]
-    newest = max(file.stat().st_mtime for file in made_of)
-    jars = [TARGET / f"supvisors-client-{__version__}{classifier}.jar" for classifier in JARS]
-    if all(jar.exists() and jar.stat().st_mtime >= newest for jar in jars):
-        return
-    run(*MAVEN, "package", "-DskipTests")
-
-
-def jar(classifier: str = "-all") -> Path:
-    build()
-    return TARGET / f"supvisors-client-{__version__}{classifier}.jar"
 
 
 def class_path_of_oldest() -> str:
@@ -77,19 +52,6 @@ def publisher() -> Iterator[Publisher]:
 def blocks(language: str = "java") -> list[str]:
     text = "".join(page.read_text("utf-8") for page in PAGES)
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
-
-
-def main_class(block: str, port: int) -> str:
-    """Return the source of the class `Block`, whose main method runs a block of the page."""
-    imports = [line for line in block.splitlines() if line.startswith("import ")]
-    body = "\n".join(line for line in block.splitlines() if line not in imports)
-    return (
-        "\n".join(imports)
-        + "\npublic class Block {\n"
-        + "public static void main(String[] arguments) throws Exception {\n"
-        + body.replace("65002", str(port))
-        + "\n}\n}\n"
-    )
 
 
 def compiled(block: str, port: int, directory: Path, class_path: str) -> str:

@@ -9,8 +9,8 @@ from typing import Final
 
 import pytest
 
-from tests.integration.clients.test_three_live import Make, make
 from tests.support.client.followers import Followers
+from tests.support.client.languages import Make, make
 from tests.support.live.cluster import QUICK, Cluster, cluster
 
 __all__ = ["make"]

@@ -14,8 +14,8 @@ from typing import Final
 
 import pytest
 
-from tests.integration.clients.test_java import PRINT_EVENTS, jar
 from tests.support.client.builds import build_release
+from tests.support.client.java import PRINT_EVENTS, jar
 from tests.support.client.lines import (
     PYTHON_EXAMPLE,
     Program,

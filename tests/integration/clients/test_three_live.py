@@ -11,8 +11,7 @@ import json
 import os
 import signal
 import sqlite3
-import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Final
@@ -20,17 +19,16 @@ from typing import Final
 import pytest
 
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
-from tests.integration.clients.test_java import FOLLOW_CLUSTER, jar
-from tests.integration.events.test_event_clients import PROGRAMS, is_stopped, section
-from tests.support.client.builds import build_release
-from tests.support.client.followers import Follower, FollowerLog, Followers
+from tests.support.client.followers import FollowerLog, Followers
+from tests.support.client.languages import Make, make, wait_for_events
+from tests.support.live.event_programs import PROGRAMS, is_stopped, section
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.soak.processes import Source
-from tests.support.tree import ROOT
+
+__all__ = ["make"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java", "cpp"), pytest.mark.also_in("soak")]
 
-EXAMPLES: Final = ROOT / "examples"
 #: Messages that the publisher lets wait for one client.
 BUFFERS: Final = 100
 #: A journal size that is far too small for the events of a flood.
@@ -41,33 +39,6 @@ FLOOD: Final = 6_000
 OVERFLOWS: Final = (12_000, 48_000, 192_000)
 #: An event rate that the clients can keep up with.
 FLOW_PER_S: Final = 1_000
-
-Make = Callable[[int], Followers]
-
-
-def commands_of_all() -> dict[str, tuple[str, ...]]:
-    """Return the command line of the follower program for each language."""
-    return {
-        "python": (sys.executable, str(EXAMPLES / "follow_cluster.py")),
-        "java": ("java", "-cp", str(jar()), FOLLOW_CLUSTER),
-        "cpp": (str(build_release() / "examples" / "follow_cluster"),),
-    }
-
-
-@pytest.fixture
-def make(tmp_path: Path) -> Iterator[Make]:
-    """Makes three followers of a port; they are killed at the end."""
-    made: list[Followers] = []
-    commands = commands_of_all()
-
-    def make(port: int) -> Followers:
-        each = (Follower(name, argv, port, tmp_path) for name, argv in commands.items())
-        made.append(Followers(each))
-        return made[-1]
-
-    yield make
-    for followers in made:
-        followers.kill()
 
 
 # --- a real agent -----------------------------------------------------------------------------
@@ -80,18 +51,6 @@ def host(tmp_path: Path) -> Iterator[LiveHost]:
         yield host
     finally:
         host.clean()
-
-
-def wait_for_events(followers: Followers, count: int) -> None:
-    """Wait until each follower has received this many more events."""
-    had = [len(received.ids) for received in followers.received()]
-    followers.wait(
-        lambda: all(
-            len(received.ids) >= before + count
-            for received, before in zip(followers.received(), had, strict=True)
-        ),
-        f"{count} events more",
-    )
 
 
 def journal(host: LiveHost) -> list[tuple[str, str, int]]:

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.clients.test_java import SOURCE, main_class
-from tests.integration.docs.test_pages import BLOCK
 from tests.support.client.builds import run
 from tests.support.client.harness import BODIES, Publisher
+from tests.support.client.java import SOURCE, main_class
 from tests.support.client.program import running
+from tests.support.docs.pages import BLOCK
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.slow

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
-import subprocess
 import sys
 from pathlib import Path
 
@@ -16,14 +14,13 @@ from supvisors.bus.nats.nkey import new_seed, public_nkey
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.support.cli.harness import BASE, write
+from tests.support.docs.shell import NAMES, run
 from tests.support.ports import internal_port
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.slow
 
 PAGE = ROOT / "docs" / "many-hosts.md"
-NAMES = ("alpha", "beta")
-BIN = Path(sys.executable).parent
 #: In place of ssh: the command runs in the directory of that host.
 SSH = 'ssh() { (cd "$1" && shift && "$@"); }\nset -e\n'
 
@@ -43,26 +40,6 @@ def blocks(language: str, page: Path = PAGE) -> list[str]:
     """Return the blocks of the page in a language."""
     found = re.findall(r"^```(\w*)\n(.*?)^```$", page.read_text(), re.M | re.S)
     return [text for its, text in found if its == language]
-
-
-def run(directory: Path, *command: str) -> tuple[int, str]:
-    done = subprocess.run(
-        command,
-        cwd=directory,
-        env={
-            **os.environ,
-            "PATH": f"{BIN}:{os.environ['PATH']}",
-            "HOSTS": " ".join(NAMES),
-            "ANSIBLE_HOME": str(directory / "ansible"),
-            "ANSIBLE_LOCALHOST_WARNING": "false",
-            "LC_ALL": "C.UTF-8",
-        },
-        capture_output=True,
-        text=True,
-        timeout=300,
-        check=False,
-    )
-    return done.returncode, done.stdout + done.stderr
 
 
 def all_know_each_other(stores: dict[str, KeyStore]) -> bool:

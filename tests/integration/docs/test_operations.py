@@ -16,8 +16,8 @@ from supervisor.supervisorctl import DefaultControllerPlugin
 from supvisors.bus import codec
 from supvisors.cli.command_table import import_command
 from supvisors.domain.model import AddressState, SupvisorsState
-from tests.integration.docs.test_many_hosts import run
 from tests.support.cli.harness import run_in_new_interpreter
+from tests.support.docs.shell import run
 from tests.support.live.cluster import QUICK, Cluster
 from tests.support.live.harness import LiveHost, serving, wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies

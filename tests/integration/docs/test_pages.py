@@ -20,16 +20,14 @@ import pytest
 
 from supvisors.rules import parse_rules
 from tests.support.cli.harness import run
+from tests.support.docs.pages import BLOCK, HTTP_PAGES
 from tests.support.live.harness import LiveHost, serving, wait_for
 from tests.support.tree import ROOT
 
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-#: These need an HTTP server, so tests/integration/web/test_pages.py runs them.
-HTTP_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
 #: These install Debian packages, and have their own tests in a private Debian root.
 DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md", "recipes.md")
 PAGES = [page for page in ALL_PAGES if page.name not in (*HTTP_PAGES, *DEBIAN_PAGES)]
-BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 #: The commands that a shell block may begin with. CI runs the `make` targets separately.
 COMMANDS = ("supvisors", "supervisorctl")
 LANGUAGES = {"sh", "python", "ini", "xml", "text", "cpp", "cmake", "java", "yaml"}

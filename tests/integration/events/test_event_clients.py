@@ -19,30 +19,9 @@ import zmq
 
 from supvisors.keys import KeyKind, KeyStore
 from tests.support.cli.harness import check_one_line, run
+from tests.support.live.event_programs import PROGRAMS, is_stopped, section
 from tests.support.live.harness import LiveHost, free_port, wait_for
-from tests.unit.publisher.test_events import Client
-
-PROGRAMS = """
-    [program:flip]
-    command = sleep 0.2
-    process_name = %(process_num)d
-    numprocs = 10
-    autostart = false
-    autorestart = true
-    startsecs = 0
-    stdout_logfile = NONE
-    stderr_logfile = NONE
-    """
-
-
-def section(host: LiveHost, *more: str) -> str:
-    lines = (
-        "address_list = alpha",
-        f"event_port = {host.event_port}",
-        "state_dir = %(here)s/state",
-        *more,
-    )
-    return "\n".join(lines) + "\n"
+from tests.support.publisher.synchronised import Client
 
 
 @pytest.fixture
@@ -57,13 +36,6 @@ def agrees(host: LiveHost, client: Client) -> bool:
     mirror = {name: state.name for name, state in client.states().items()}
     truth = host.states()
     return mirror == {name: truth[name] for name in mirror} and len(mirror) >= len(truth) - 1
-
-
-def is_stopped(host: LiveHost) -> bool:
-    """Stop all; one that is just between two runs goes on, and is stopped the next time."""
-    host.ctl("stop", "flip:*")
-    states = {state for name, state in host.states().items() if name.startswith("flip:")}
-    return states == {"STOPPED"}
 
 
 def have_last(host: LiveHost, client: Client) -> bool:

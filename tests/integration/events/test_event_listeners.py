@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 
-from tests.integration.plugin.test_temporary_failures import wait_check_fails
 from tests.support.live import eventlog
 from tests.support.live.harness import BASE, LiveHost, wait_for
+from tests.support.live.status_check import wait_check_fails
 from tests.support.ports import free_port
 from tests.support.web.harness import HTTP_PROGRAM
 

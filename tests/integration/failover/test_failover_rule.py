@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.setup.test_init_daemon import CLIENT, SOCKET, launch, place, succeeded
 from tests.support.cli.harness import run
+from tests.support.cli.init import init
 from tests.support.live.harness import LiveHost, wait_for
-from tests.unit.cli.test_init import init
+from tests.support.live.plain_supervisord import CLIENT, SOCKET, launch, place, succeeded
 
 NAMES = ("api", "cache", "worker")
 PROGRAMS = f"[group:shop]\nprograms = {', '.join(NAMES)}\n" + "".join(

@@ -9,13 +9,13 @@ from typing import Final
 
 import pytest
 
-from tests.integration.health.test_health_status import NAMES, serve_http
-from tests.integration.web.test_alerts import FIRED, check_queries
 from tests.support.cli.harness import run
 from tests.support.live.cluster import QUICK, Cluster
 from tests.support.live.harness import wait_for
+from tests.support.live.http_servers import NAMES, serve_http
 from tests.support.live.managed import PLAIN, crash, managed, programs, received_bodies, wait_copies
 from tests.support.tree import ROOT
+from tests.support.web.alerts import FIRED, check_queries
 from tests.support.web.harness import Caller, receiving, until
 
 pytestmark = pytest.mark.slow

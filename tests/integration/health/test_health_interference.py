@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.checks.monitor import ATTEMPTS_MAX
-from tests.integration.health.test_health_checks import (
+from tests.support.live.cluster import pause
+from tests.support.live.harness import alive, command_line, wait_for, wait_program
+from tests.support.live.health_checks import (
     LIVENESS,
     SLEEP,
     STUBBORN,
@@ -20,8 +22,6 @@ from tests.integration.health.test_health_checks import (
     frozen,
     running_shop,
 )
-from tests.support.live.cluster import pause
-from tests.support.live.harness import alive, command_line, wait_for, wait_program
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 

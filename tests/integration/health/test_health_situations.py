@@ -12,15 +12,15 @@ from typing import Final
 
 import pytest
 
-from tests.integration.health.test_health_checks import (
+from tests.support.live.cluster import pause
+from tests.support.live.harness import alive, wait_for, wait_program
+from tests.support.live.health_checks import (
     LIVENESS,
     SLEEP,
     Shop,
     environment,
     running_shop,
 )
-from tests.support.live.cluster import pause
-from tests.support.live.harness import alive, wait_for, wait_program
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow

@@ -9,18 +9,15 @@ from typing import Final
 
 import pytest
 
-from supvisors.api.roles import Role
-from supvisors.storage.tokens import TokenStore, new_token
 from tests.support.cli.harness import run
 from tests.support.live.cluster import Cluster
 from tests.support.live.harness import wait_for
+from tests.support.live.http_servers import NAMES, serve_http
 from tests.support.live.managed import managed, programs, received_bodies
-from tests.support.ports import free_port
 from tests.support.web.harness import Caller, receiving, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 
-NAMES: Final = ("director", "desk", "far")
 RULES: Final = """
 <root>
   <application name="shop">
@@ -42,14 +39,6 @@ command = test -e %(here)s/ready
 [supvisors_check:alive]
 command = sh -c '! rm %(here)s/sick'
 """
-
-
-def serve_http(hosts: Cluster, name: str) -> Caller:
-    port = free_port()
-    hosts.write(name, NAMES, f"{hosts.options}\nhttp_port = {port}")
-    token, record = new_token("ann", Role.WATCH, 0)
-    TokenStore(str(hosts.directory / name / "state")).add(record)
-    return Caller(port, token)
 
 
 def wait_health(hosts: Cluster, state: str, *observers: str) -> None:

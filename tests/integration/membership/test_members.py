@@ -24,8 +24,8 @@ from supvisors.api.roles import Role
 from supvisors.client import Event, connect
 from supvisors.storage.tokens import TokenStore, new_token
 from supvisors.web.feed.messages import parse_id
-from tests.integration.clients.test_three_live import commands_of_all
 from tests.support.client.followers import Follower, Followers
+from tests.support.client.languages import commands_of_all
 from tests.support.live.cluster import EVERY_S, LONG, Cluster, now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, programs, received_bodies, wait_copies

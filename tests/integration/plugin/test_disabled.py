@@ -13,8 +13,8 @@ import pytest
 from supervisor.supervisorctl import LSBInitExitStatuses
 from supervisor.xmlrpc import Faults
 
-from tests.integration.smoke.test_supervisorctl import PLUGIN, ctl
 from tests.support.live.harness import BASE, LiveHost, wait_for
+from tests.support.live.supervisorctl import PLUGIN, ctl
 
 PROGRAMS = """
     [group:band]

@@ -14,30 +14,13 @@ import pytest
 from supvisors.cli.top.port_reader import LIVE, PortReader
 from tests.support.cli.harness import run
 from tests.support.live.harness import BASE, LiveHost, wait_for
+from tests.support.live.status_check import status_check, wait_check_fails
 from tests.support.ports import internal_port
 from tests.support.web.harness import HTTP_PROGRAM, PROGRAMS, hosted, make_certificate, receiving
 
 RETRYING = "retrying automatically"
 #: Runs a command in a new network namespace that has only the loopback addresses.
 NO_NETWORK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
-
-
-def status_check(host: LiveHost) -> tuple[int, str]:
-    done = run("status", "--check", "-c", host.conf)
-    return done.returncode, done.stdout + done.stderr
-
-
-def wait_check_fails(host: LiveHost, *fragments: str) -> str:
-    """Wait until `status --check` fails with all these texts in one line; return its output."""
-
-    def output() -> str:
-        code, text = status_check(host)
-        is_found = any(
-            all(fragment in line for fragment in fragments) for line in text.splitlines()
-        )
-        return text if code == 1 and is_found else ""
-
-    return wait_for(output, lambda: f"{fragments}: {status_check(host)}", every_s=0.2)
 
 
 def wait_check_passes(host: LiveHost) -> None:

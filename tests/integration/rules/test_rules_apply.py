@@ -6,20 +6,17 @@ import base64
 import json
 import os
 import signal
-import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import EVERY_S, QUICK, Cluster, cluster
+from tests.support.live.cluster import QUICK, Cluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import pid_of, programs, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
+from tests.support.live.topologies import DIRECTORS, in_topology, run, wait_digest, warnings
 
 pytestmark = pytest.mark.slow
 
@@ -36,24 +33,10 @@ RULES: Final = """<root>
   <!-- {comment} -->
 </root>
 """
-DIRECTORS: Final = ("alpha", "beta", "gamma")
 
 
 def rules(loading: object, host: str = "beta", comment: str = "") -> str:
     return RULES.format(loading=loading, host=host, comment=comment)
-
-
-def run(hosts: Cluster, name: str, *arguments: object) -> subprocess.CompletedProcess[str]:
-    """Run the command line on a host."""
-    command = [sys.executable, "-m", "supvisors.cli", *map(str, arguments)]
-    return subprocess.run(
-        [*command, "-c", str(hosts.by_name[name].conf)],
-        capture_output=True,
-        stdin=subprocess.DEVNULL,
-        text=True,
-        timeout=60,
-        check=False,
-    )
 
 
 def loading(hosts: Cluster, name: str) -> int | None:
@@ -64,41 +47,6 @@ def loading(hosts: Cluster, name: str) -> int | None:
         )
     except Fault:
         return None
-
-
-def wait_digest(hosts: Cluster, digest: str, *names: str) -> None:
-    """Wait until these hosts, or all, report a digest in their heartbeats."""
-    expected = dict.fromkeys(names or hosts.names, digest)
-
-    def is_reported() -> bool:
-        try:
-            return bool(hosts.status(next(iter(expected)))["rules"] == expected)
-        except Fault:
-            return False
-
-    wait_for(is_reported, hosts.logs, every_s=EVERY_S)
-
-
-def warnings(hosts: Cluster, name: str) -> str:
-    return "\n".join(hosts.status(name)["warnings"])
-
-
-@contextmanager
-def in_topology(
-    directory: Path, topology: str, written: str, options: str = ""
-) -> Iterator[Cluster]:
-    """Make three directors and, except in a mesh, the member `far`. None is started yet."""
-    directors = ", ".join(DIRECTORS)
-    with servers(directory, 1, started=topology == "nats") as nats_servers:
-        lines = {
-            "mesh": "",
-            "star": f"cluster = star\ndirectors = {directors}",
-            "nats": nats_options(nats_servers, directors),
-        }
-        names = DIRECTORS if topology == "mesh" else (*DIRECTORS, "far")
-        options = f"{QUICK}\n{lines[topology]}\nstate_dir = %(here)s/state\n{options}"
-        with cluster(directory, names=names, options=options, programs=written) as hosts:
-            yield hosts
 
 
 def apply_large_file(hosts: Cluster, caller: str) -> Any:

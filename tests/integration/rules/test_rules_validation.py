@@ -11,9 +11,9 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.integration.rules.test_rules_apply import run, warnings
 from tests.support.live.cluster import EVERY_S, HOST, QUICK, Cluster, cluster
 from tests.support.live.harness import wait_for
+from tests.support.live.topologies import run, warnings
 from tests.support.ports import internal_port
 
 pytestmark = pytest.mark.slow

@@ -21,21 +21,14 @@ import pytest
 from supvisors.cli import main
 from supvisors.cli.setup import supervisor_conf
 from tests.support.cli.harness import RPC, TIMEOUT_S, check_one_line, run, write
+from tests.support.cli.init import PLAIN, init, snapshot
+from tests.support.cli.processes import NOBODY_ID, running
 from tests.support.forked import run_forked
 from tests.support.intruder import common_directory
 from tests.support.live.harness import LiveHost, wait_for
+from tests.support.live.plain_supervisord import CLIENT, DAEMON, SOCKET, launch, place, succeeded
 from tests.support.ports import free_port, internal_port
-from tests.unit.cli.test_init import PLAIN, init, snapshot
-from tests.unit.cli.test_interpreter import NOBODY_ID, running
 
-DAEMON = """\
-[supervisord]
-nodaemon = true
-[rpcinterface:supervisor]
-supervisor.rpcinterface_factory = supervisor.rpcinterface:make_main_rpcinterface
-"""
-SOCKET = "[unix_http_server]\nfile = supervisor.sock\n"
-CLIENT = "[supervisorctl]\nserverurl = unix://supervisor.sock\n"
 SECRET = "Tr0ub4dor"
 LOGIN = f"username = u\npassword = {SECRET}\n"
 HASHED = LOGIN.replace(SECRET, "{SHA}" + hashlib.sha1(SECRET.encode()).hexdigest())
@@ -46,23 +39,6 @@ def host(tmp_path: Path) -> Iterator[LiveHost]:
     host = LiveHost(tmp_path)
     yield host
     host.clean()
-
-
-def launch(host: LiveHost, text: str, **variables: str) -> None:
-    write(host.directory, DAEMON + text)
-    host.environment.update(variables)
-    host.launch()
-    pidfile = host.directory / "supervisord.pid"
-    wait_for(lambda: pidfile.exists() and "started with pid" in host.log(), host.log)
-
-
-def place() -> tuple[str, str]:
-    return "--at", f"127.0.0.1:{internal_port()}"
-
-
-def succeeded(done: subprocess.CompletedProcess[str]) -> str:
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
 
 
 def assert_signs_in(connection: http.client.HTTPConnection, link: str) -> None:

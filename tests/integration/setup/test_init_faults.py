@@ -17,10 +17,10 @@ import pytest
 from supvisors.cli import main
 from supvisors.cli.setup import supervisor_conf
 from tests.support.cli.harness import RPC, TIMEOUT_S, check_one_line, run, write
+from tests.support.cli.init import PLAIN, debian_like, init, snapshot
 from tests.support.forked import run_forked
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.ports import internal_port
-from tests.unit.cli.test_init import PLAIN, debian_like, init, snapshot
 
 LONG = pytest.mark.long("live-long")
 #: The audit events of Python that change a file system.

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.integration.clients.test_java import MAVEN, build
 from tests.support.client.builds import run
+from tests.support.client.java import MAVEN, build
 
 pytestmark = pytest.mark.needs("java")
 

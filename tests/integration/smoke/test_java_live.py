@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from tests.integration.clients.test_java import FOLLOW_CLUSTER, jar
 from tests.support.client.absence import assert_no_event_is_missed
+from tests.support.client.java import FOLLOW_CLUSTER, jar
 from tests.support.live.harness import LiveHost
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]

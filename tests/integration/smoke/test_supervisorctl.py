@@ -11,11 +11,8 @@ from supervisor.supervisorctl import LSBInitExitStatuses
 
 from supvisors.domain.runs import BY_AUTOSTART
 from tests.support.live.harness import BASE, LiveHost, wait_for
+from tests.support.live.supervisorctl import PLUGIN, ctl
 
-PLUGIN = """
-[ctlplugin:supvisors]
-supervisor.ctl_factory = supvisors.supervisorctl:make_supvisors_controller_plugin
-"""
 PROGRAMS = """
     [program:camera]
     command = sh -c "echo seen; exec sleep 1000"
@@ -34,19 +31,6 @@ def serving(host: LiveHost) -> LiveHost:
     host.start()
     wait_for(lambda: "camera:camera  RUNNING  alpha" in ctl(host, "sprocesses", "camera"))
     return host
-
-
-def ctl(host: LiveHost, *words: str, status: int = LSBInitExitStatuses.SUCCESS) -> str:
-    """Run supervisorctl, which ends with this exit status; return what it prints."""
-    done = subprocess.run(
-        [sys.executable, "-m", "supervisor.supervisorctl", "-c", str(host.conf), *words],
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-    assert (done.returncode, done.stderr) == (status, "")
-    return done.stdout
 
 
 @pytest.mark.also_in("live-long")

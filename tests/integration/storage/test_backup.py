@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import pytest
 
-from tests.integration.rules.test_rules_apply import in_topology, run, wait_digest
 from tests.support.live.cluster import Cluster, pause
 from tests.support.live.harness import serving, wait_for
 from tests.support.live.managed import copies, programs, wait_copies
+from tests.support.live.topologies import in_topology, run, wait_digest
 
 pytestmark = pytest.mark.slow
 

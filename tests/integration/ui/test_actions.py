@@ -13,7 +13,7 @@ from playwright.sync_api import BrowserContext, expect
 from tests.support.cli.harness import run
 from tests.support.live.harness import alive, wait_for
 from tests.support.live.managed import wait_copies
-from tests.support.ui.browser import VIEWS, Tab
+from tests.support.ui.browser import VIEWS, Tab, finish
 from tests.support.ui.shop import RULES, Shop
 
 pytestmark = pytest.mark.needs("chromium", "npm")
@@ -24,14 +24,6 @@ SERVICES = ("shop:db", "shop:web_9", "shop:web_10")
 @pytest.fixture
 def tab(context: BrowserContext, shop: Shop) -> Tab:
     return Tab(context, shop.admin, "processes")
-
-
-def finish(tab: Tab, title: str, word: str = "done") -> None:
-    """Wait for the outcome of a command, and dismiss it."""
-    expect(tab.command_result(title)).to_be_visible()
-    expect(tab.command_result(title)).not_to_contain_text("in progress")
-    assert f" {word}" in tab.command_result(title).inner_text()
-    tab.button(f"Close: {title}").click()
 
 
 def confirm(tab: Tab, label: str, name: str, *steps: str) -> None:

@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import BrowserContext, expect
 
-from tests.integration.ui.test_actions import finish
 from tests.support.live.harness import wait_for
-from tests.support.ui.browser import Tab
+from tests.support.ui.browser import Tab, finish
 from tests.support.ui.shop import Shop
 
 pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]

@@ -5,18 +5,14 @@
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 import pytest
 
-from tests.support.tree import ROOT
-from tests.support.web.harness import succeed, tool
+from tests.support.web.alerts import ALERTS, FIRED, check_queries
 
-ALERTS: Final = ROOT / "examples/http/alerts.yml"
 DOWN: Final = 'supvisors_application_health{application="shop",status="Down"}'
 DEGRADED: Final = 'supvisors_application_health{application="shop",status="Degraded"}'
 SILENT: Final = 'supvisors_address_state{address="beta",state="SILENT"}'
@@ -39,28 +35,6 @@ FAULTS: Final = {
     "SupvisorsCrashLoop": {"supvisors_process_restarts_total": "0+1x12"},
     "SupvisorsJournalLosesEvents": {"supvisors_journal_lost_total": "0x8 7x3"},
 }
-FIRED: Final = 'max by (%s) (max_over_time(ALERTS{alertstate="firing"}[15m]))'
-
-
-def check_queries(
-    directory: Path, series: Mapping[str, str], expected: Mapping[str, Sequence[str]]
-) -> None:
-    """Assert that each query returns the value 1 for exactly these labels, after 12 minutes."""
-    test = {
-        "interval": "1m",
-        "input_series": [{"series": name, "values": values} for name, values in series.items()],
-        "promql_expr_test": [
-            {
-                "expr": query,
-                "eval_time": "12m",
-                "exp_samples": [{"labels": each, "value": 1} for each in labels],
-            }
-            for query, labels in expected.items()
-        ],
-    }
-    file = directory / "promtool.yml"
-    file.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": [test]}))
-    succeed(tool("promtool"), "test", "rules", str(file))
 
 
 def test_every_sample_alert_is_tested() -> None:

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from supvisors.web.feed.samples import BACKGROUND_PERIODS
-from tests.integration.smoke.web.test_hooks import hook
 from tests.support.cli.harness import COMMAND, run
 from tests.support.live.cluster import Cluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import changes, crash, managed, programs, wait_copies
 from tests.support.web.harness import Host, Receiver, receiving, running, until
+from tests.support.web.hooks import hook
 
 pytestmark = pytest.mark.also_in("live-long")
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import select
 import socket
 import threading
 import time
@@ -20,6 +19,7 @@ from supvisors.web import limits
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.service import asset_routes
 from tests.support.live.harness import descriptors, wait_for
+from tests.support.web.connections import is_closed
 from tests.support.web.harness import Host, until
 
 GET = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n"
@@ -45,12 +45,6 @@ def exchange(host: Host, data: bytes) -> bytes:
     with host.anonymous.connect() as sock, sock.makefile("rb") as answer:
         sock.sendall(data)
         return answer.read()
-
-
-def is_closed(sock: socket.socket) -> bool:
-    poll = select.poll()
-    poll.register(sock, select.POLLRDHUP)
-    return bool(poll.poll(0))
 
 
 @pytest.mark.parametrize("before", [b"", GET + b"\r\n"], ids=["first", "pipelined"])

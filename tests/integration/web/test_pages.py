@@ -18,12 +18,12 @@ import pytest
 
 from supvisors.config.hooks import HOOK_VARIABLES
 from supvisors.web.routes.metrics import METRICS
-from tests.integration.docs.test_pages import BLOCK, HTTP_PAGES
-from tests.integration.web.test_live import opened
 from tests.support.cli.harness import BASE, run, write
+from tests.support.docs.pages import BLOCK, HTTP_PAGES
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.ports import free_port
 from tests.support.tree import ROOT
+from tests.support.web.connections import opened
 from tests.support.web.harness import (
     PROGRAMS,
     Caller,

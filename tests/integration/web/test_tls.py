@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from supvisors.client.commands import Commands
-from tests.integration.web.test_hostile import is_closed
 from tests.support.live.harness import wait_for
+from tests.support.web.connections import is_closed
 from tests.support.web.harness import Caller, Host, make_certificate
 
 OPTIONS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/door.key"

@@ -9,22 +9,16 @@ from pathlib import Path
 import pytest
 
 from tests.support.debian.hosts import MARKS, Host, debian_hosts
-from tests.support.debian.pages import copy_checkout, run_page, sections, steps
-from tests.support.tree import ROOT
+from tests.support.debian.install_page import PAGE, REMOVE_UV, UV, UV_NEW, UV_TAKE_OVER
+from tests.support.debian.pages import copy_checkout, run_page, steps
 
 pytestmark = MARKS
 
-PAGE = sections((ROOT / "docs" / "install.md").read_text())
 DEBIAN = "Install the Debian package"
 EXISTING = "Install into the environment of your supervisord"
 NATS = "Run a NATS server with systemd"
 UPGRADE = "Upgrade"
 REMOVE_DEBIAN = "Remove the Debian package"
-#: test_uv.py runs these sections.
-UV = "Install with uv"
-UV_TAKE_OVER = "Take over from an existing Supervisor"
-UV_NEW = "Set up a host without Supervisor"
-REMOVE_UV = "Remove a uv installation"
 
 
 @pytest.fixture

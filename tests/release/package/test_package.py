@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.command_table import COMMANDS
-from tests.architecture.test_lock import entries
 from tests.support.debian.hosts import (
     MARKS,
     NEXT_VERSION,
@@ -21,6 +20,7 @@ from tests.support.debian.hosts import (
     debian_hosts,
     next_package,
 )
+from tests.support.lock_file import entries
 
 pytestmark = MARKS
 

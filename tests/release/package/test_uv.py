@@ -18,10 +18,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.release.package.test_install_page import PAGE, REMOVE_UV, UV, UV_NEW, UV_TAKE_OVER
 from tests.support.client.builds import build_lock
 from tests.support.debian.debian_root import CACHE
 from tests.support.debian.hosts import MARKS, Host, debian_hosts
+from tests.support.debian.install_page import PAGE, REMOVE_UV, UV, UV_NEW, UV_TAKE_OVER
 from tests.support.debian.pages import copy_checkout, run_page, steps
 
 pytestmark = [*MARKS, pytest.mark.needs("micromamba")]

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.domain.model import ApplicationRule, Distribution
-from tests.simulation.checker.test_placement import with_rule
-from tests.support.checker.builder import HOSTS, Builder, rule
+from tests.support.checker.builder import HOSTS, Builder, rule, with_rule
 from tests.support.checker.history import Action, Ending, Section
 
 WEB = "shop:web"

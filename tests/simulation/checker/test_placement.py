@@ -2,22 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from supvisors.domain.model import ApplicationRule, Distribution, StartingStrategy
-from tests.support.checker.builder import Builder, rule
+from tests.support.checker.builder import Builder, rule, with_rule
 from tests.support.checker.history import Action, Ending
 
 DB = "shop:db"
 WEB = "shop:web"
-
-
-def with_rule(history: Builder, application: ApplicationRule) -> Builder:
-    configuration = history.history.configuration
-    history.history.configuration = replace(configuration, applications={"shop": application})
-    return history
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, Final
 
-from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.domain.model import (
+    ApplicationRule,
+    ProcessRule,
+    RunningFailureStrategy,
+)
 from tests.support.checker.check import check
 from tests.support.checker.history import (
     NEVER,
@@ -132,3 +137,9 @@ class Builder:
         """Return the exemptions that the history needs, after asserting that it is accepted."""
         assert self.violations() == set()
         return set(check(self.history, END_S).exemptions)
+
+
+def with_rule(history: Builder, application: ApplicationRule) -> Builder:
+    configuration = history.history.configuration
+    history.history.configuration = replace(configuration, applications={"shop": application})
+    return history

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import queue
 import time
 from collections.abc import Callable
@@ -115,3 +116,9 @@ def sources(page: PageRead) -> list[tuple[int, str, str, int]]:
 def numbers(page: PageRead) -> list[int]:
     """Return the number in the journal of each record of a page."""
     return [source[0] for source in sources(page)]
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(120):
+        while not condition():
+            await asyncio.sleep(0.02)

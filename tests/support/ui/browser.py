@@ -182,3 +182,11 @@ def _expected_from_status(conf: Path) -> dict[str, Any]:
         "Processes": {name: body["statename"] for name, body in named.items()},
         "places": {name: set(p["addresses"]) for name, p in named.items() if p["addresses"]},
     }
+
+
+def finish(tab: Tab, title: str, word: str = "done") -> None:
+    """Wait for the outcome of a command, and dismiss it."""
+    expect(tab.command_result(title)).to_be_visible()
+    expect(tab.command_result(title)).not_to_contain_text("in progress")
+    assert f" {word}" in tab.command_result(title).inner_text()
+    tab.button(f"Close: {title}").click()

@@ -40,9 +40,9 @@ from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from supvisors.rules import parse_rules
 from tests.support.cli.harness import SERVER, write
+from tests.support.cli.init import snapshot
 from tests.support.journal.harness import RecordingLog
 from tests.support.ports import HOST, internal_port
-from tests.unit.cli.test_init import snapshot
 
 KEY = new_pair()[0]
 

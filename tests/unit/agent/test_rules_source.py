@@ -14,7 +14,7 @@ from supvisors.core.view import Intent
 from supvisors.domain.model import ExtraArgs
 from supvisors.rules import parse_rules
 from tests.support.agent.contexts import VIEW, context_for
-from tests.unit.config.test_settings import parse
+from tests.support.settings import parse
 
 TWO_MACHINES = {"address_list": "<rack1>192.0.2.1, <rack2>192.0.2.2"}
 

@@ -24,9 +24,9 @@ from supvisors.core.protocol.messages import Call, Heartbeat
 from supvisors.core.protocol.records import Cause, CauseKind
 from supvisors.domain.model import SupvisorsState
 from tests.support.bus.drivers import CODEC, MeshDriver
+from tests.support.bus.links import TICK, Linked
 from tests.support.intruder import NOBODY, connected_as_nobody
 from tests.support.ports import free_port
-from tests.unit.bus.test_mesh import TICK, Linked
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
@@ -16,7 +15,8 @@ from supvisors.bus.zmq.curve import EVENTS_DOMAIN, ZAP_ENDPOINT, CurveSecurity
 from supvisors.bus.zmq.handshakes import HandshakeLog
 from supvisors.bus.zmq.sockets import SocketSecurity as SecurityContract
 from supvisors.keys import Keys
-from supvisors.system.log import LEVELS, Log, line
+from supvisors.system.log import line
+from tests.support.recording_log import RecordingLog
 
 pytestmark = pytest.mark.slow  # handshakes take their time
 
@@ -31,18 +31,6 @@ Socket = zmq.Socket[Any]
 def pair() -> tuple[str, str]:
     public, secret = zmq.curve_keypair()
     return public.decode(), secret.decode()
-
-
-class RecordingLog(Log):
-    """A log that keeps its lines."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.lines: list[str] = []
-
-    def write(self, level: str, reason: str, facts: Any = ()) -> None:
-        assert LEVELS[level] == logging.WARNING
-        self.lines.append(line(reason, facts))
 
 
 class Host:

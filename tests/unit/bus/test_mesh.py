@@ -14,9 +14,9 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import STREAM_BYTES_MAX, HeartbeatEnvelope, NothingYet, StreamRequest
-from supvisors.bus.endpoint import Endpoint, Resolver
+from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.engine import ZmqEngine
-from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
+from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.sockets import BATCH, BusPortInUseError, SocketReader, SocketSecurity
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.protocol.inputs import (
@@ -31,10 +31,9 @@ from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
 from supvisors.system.log import Log, line
 from supvisors.system.tasks import READ_SLICE_S
 from tests.support.bus.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot
+from tests.support.bus.links import TICK, Linked, Open
 
 pytestmark = pytest.mark.slow  # handshakes take their time
-
-TICK = CODEC.encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(1, SupvisorsState.OPERATION)))
 
 
 class Lines(Log):
@@ -46,27 +45,6 @@ class Lines(Log):
 
     def write(self, level: str, reason: str, facts: Any = ()) -> None:
         self.lines.append(f"{level} {line(reason, facts)}")
-
-
-class Open:
-    """A fake `SocketSecurity` that attributes every message to one name and records its calls."""
-
-    def __init__(self, name: str | None = None) -> None:
-        self.name = name
-        self.clients: list[str] = []
-        self.servers = 0
-
-    def server(self, _socket: Any) -> None:
-        self.servers += 1
-
-    def client(self, _socket: Any, peer: str, _anew: Any = None) -> None:
-        self.clients.append(peer)
-
-    def revive(self, _socket: Any) -> None:
-        pass
-
-    def sender(self, _frame: zmq.Frame) -> str | None:
-        return self.name
 
 
 @pytest.fixture
@@ -219,26 +197,6 @@ def test_host_name_lookup_is_retried_until_it_succeeds(driver: MeshDriver) -> No
         f"info resolved another host's name {facts} ip=127.0.0.1",
     ]
     driver.run(mesh.close)
-
-
-class Linked:
-    """A link to beta with a short silence timeout."""
-
-    def __init__(self, driver: MeshDriver, *ips: str) -> None:
-        self.received: list[bytes] = []
-        self._driver = driver
-        self._ips = ips
-        driver.run(self._make)
-
-    def _make(self) -> None:
-        peer = Endpoint("beta", "beta.example.org", self._driver.ends["beta"].port)
-        names = Resolver(lambda _host: self._ips)
-        local = LocalLinkConfig(self._driver.context, self._driver.ends["alpha"], Open())
-        self.link = PeerLink(local, peer, names, self._hear, self._hear, self._driver.log, 0.3)
-        self.link.open()
-
-    def _hear(self, _name: str, data: bytes) -> None:
-        self.received.append(data)
 
 
 def test_next_ip_address_is_tried_when_a_peer_is_silent(driver: MeshDriver) -> None:

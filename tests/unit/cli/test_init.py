@@ -7,7 +7,6 @@ import json
 import os
 import pwd
 import socket
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -19,26 +18,10 @@ from supvisors.cli.setup.file_change import FileChange
 from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.setup.owner import Owner, acting_as
 from supvisors.rules import parse_rules
-from tests.support.cli.harness import SERVER, check_one_line, run, write
+from tests.support.cli.harness import check_one_line, run, write
+from tests.support.cli.init import INCLUDE, PLAIN, PROGRAM, debian_like, init, snapshot
 from tests.support.disks import mounted_disk
 from tests.support.ports import internal_port
-
-PLAIN = f"{SERVER}[supervisord]\nlogfile = %(here)s/log\npidfile = %(here)s/pid\n"
-INCLUDE = "[include]\nfiles = conf.d/*.conf\n"
-PROGRAM = "[program:my--app]\ncommand = sleep 1000\n"
-
-
-def debian_like(directory: Path) -> Path:
-    write(directory, PROGRAM, "conf.d/app.conf")
-    return write(directory, PLAIN + INCLUDE)
-
-
-def snapshot(directory: Path) -> dict[Path, bytes | None]:
-    return {path: path.read_bytes() if path.is_file() else None for path in directory.rglob("*")}
-
-
-def init(conf: Path, *words: str, **environment: str) -> subprocess.CompletedProcess[str]:
-    return run("init", "--yes", "-c", conf, *words, cwd=None, stdin="", **environment)
 
 
 def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path: Path) -> None:

@@ -8,10 +8,7 @@ import shutil
 import subprocess
 import sysconfig
 import venv
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 import supervisor
@@ -21,6 +18,7 @@ from supvisors.cli.setup import interpreter, interpreter_search, supervisor_conf
 from supvisors.cli.setup.interpreter import InterpreterCheck, Outcome, check_interpreter
 from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter
 from tests.support.cli.harness import BASE, RPC, run, write
+from tests.support.cli.processes import NOBODY_ID, running
 from tests.support.intruder import common_directory
 from tests.support.live import harness
 from tests.support.live.harness import LiveHost, wait_for
@@ -29,7 +27,6 @@ pytestmark = pytest.mark.slow
 
 OUR_PACKAGE = Path(supvisors.__file__).parent
 OUR_LIBRARIES = Path(sysconfig.get_path("purelib"))
-NOBODY_ID = 65534
 
 
 class Environment:
@@ -69,16 +66,6 @@ def found(conf: Path) -> Interpreter:
 
 def checked(conf: Path) -> InterpreterCheck:
     return check_interpreter(supervisor_conf.read(str(conf)))
-
-
-@contextmanager
-def running(command: list[str], **options: Any) -> Iterator[subprocess.Popen[bytes]]:
-    with subprocess.Popen(command, stdin=subprocess.PIPE, **options) as process:
-        try:
-            wait_for(lambda: harness.command_line(process.pid) == command)
-            yield process
-        finally:
-            process.kill()
 
 
 def test_check_fails_when_a_reload_would_crash_supervisord(tmp_path: Path) -> None:

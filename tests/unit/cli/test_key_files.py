@@ -10,7 +10,7 @@ from supvisors.cli.commands.key_files import import_keys
 from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore
 from tests.support.cli.harness import BASE, check_one_line, run, write
-from tests.unit.cli.test_keys import new_key
+from tests.support.cli.keys import new_key
 
 pytestmark = pytest.mark.slow  # each test runs the command
 

@@ -11,6 +11,7 @@ import zmq
 from supvisors.keys import KeyKind, KeyStore
 from supvisors.keys.rotation import KeyRotation
 from tests.support.cli.harness import BASE, check_one_line, run, write
+from tests.support.cli.keys import new_key
 from tests.support.intruder import NOBODY, common_directory
 
 pytestmark = pytest.mark.slow  # each test runs the command
@@ -25,12 +26,6 @@ def conf(tmp_path: Path) -> Path:
 
 def store(conf: Path) -> KeyStore:
     return KeyStore(str(conf.parent / "state"))
-
-
-def new_key() -> str:
-    """Return a public key that does not start with a dash, like those that `init` creates."""
-    key = zmq.curve_keypair()[0].decode()
-    return new_key() if key.startswith("-") else key
 
 
 def test_the_output_of_show_can_be_added_on_another_host(conf: Path, tmp_path: Path) -> None:

@@ -12,8 +12,8 @@ import pytest
 
 from supvisors.plugin.rpc.forwarding import marshallable
 from tests.support.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, write
+from tests.support.cli.status import STATUS
 from tests.support.cli.stub import Stub, refused, serving
-from tests.unit.cli.test_status import STATUS
 
 pytestmark = pytest.mark.slow  # each test runs the command
 

@@ -10,7 +10,7 @@ from supvisors.api.results import StatusBody
 from supvisors.cli.show.selection import select
 from supvisors.client.errors import CommandError
 from supvisors.domain.model import namespec
-from tests.unit.cli.test_status import STATUS, changed
+from tests.support.cli.status import STATUS, changed
 
 WEB = "station:radio is EXITED for 3 s: exit code 1, on alpha; 'supvisors start station:radio'"
 SILENT = "beta is SILENT: not heard for 42 s"

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from tests.support.cli.harness import TIMEOUT_S, check_one_line, run, start
+from tests.support.cli.status import STATUS, changed
 from tests.support.cli.stub import Stub, refused, serving
 from tests.support.live.harness import wait_for
-from tests.unit.cli.test_status import STATUS, changed
 
 #: The escape sequences that enter and leave the alternate screen.
 OTHER = "\x1b[?1049h"

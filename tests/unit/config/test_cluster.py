@@ -6,7 +6,7 @@ import pytest
 
 from supvisors.config import ConfigError, digests
 from supvisors.domain.model import Topology
-from tests.unit.config.test_settings import LINES, parse
+from tests.support.settings import LINES, parse
 
 NATS_OPTIONS = {"cluster": "nats://n1, NATS://[::1]:4333", "directors": "d1, d2, d3"}
 LIST = "d1, d2, d3, m1, m2"

@@ -16,13 +16,10 @@ from supvisors.config import (
     HostFacts,
     Settings,
     StartingStrategy,
-    parse_settings,
 )
 from supvisors.config.settings import default_quorum
+from tests.support.settings import FILE, LINES, parse
 
-HOST = HostFacts(("alpha", "localhost"), ("127.0.0.1", "192.0.2.7"))
-FILE = "/etc/supervisord.conf"
-LINES = {option.name: number for number, option in enumerate(OPTIONS, start=10)}
 ALPHA = AddressEntry("alpha", "alpha", 65001)
 
 DEFAULTS = Settings(
@@ -51,21 +48,6 @@ DEFAULTS = Settings(
     user=None,
     statistics=True,
 )
-
-
-def parse(
-    options: dict[str, str],
-    problems: dict[str, str] | None = None,
-    identifier: str = "supervisor",
-    host: HostFacts = HOST,
-) -> tuple[Settings, tuple[ConfigProblem, ...]]:
-    return parse_settings(
-        options,
-        problems or {},
-        where=lambda option: (FILE, LINES.get(option)),
-        identifier=identifier,
-        host=host,
-    )
 
 
 def errors_of(options: dict[str, str], problems: dict[str, str] | None = None) -> list[str]:

@@ -7,31 +7,16 @@ import pytest
 from supvisors.core.state import crash_loop
 from supvisors.domain.model import ExitFacts, ProcessInfo
 from supvisors.domain.model import ProcessState as S
+from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL
-from tests.unit.core.orchestration.test_process_diagnosis import WEB, shop, warnings
+from tests.support.core.steps import crash
 
 TOOL = "tool:tool"
 
 
 def loops(cluster: ManagedCluster) -> list[str]:
     return [each for each in warnings(cluster) if "crash loop" in each]
-
-
-def crash(
-    cluster: ManagedCluster,
-    name: str,
-    address: str,
-    run_s: float,
-    times: int = 1,
-    expected: bool = False,
-) -> None:
-    facts = ExitFacts(code=int(not expected), run_time_ms=int(run_s * 1000))
-    for _ in range(times):
-        cluster.report_states(
-            name, address, S.EXITED, expected=expected, again=True, exit_facts=facts
-        )
-        cluster.report_states(name, address, S.STARTING, S.RUNNING)
 
 
 @pytest.mark.parametrize(("name", "address"), [(WEB, LOCAL), (TOOL, LOCAL), (TOOL, "beta")])

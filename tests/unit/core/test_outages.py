@@ -13,11 +13,11 @@ from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
+from tests.support.core.alarms import Watched, watched
 from tests.support.core.executing import ExecutingCluster
-from tests.unit.core.orchestration.test_no_harm import Shop
-from tests.unit.core.orchestration.test_readiness import checked
-from tests.unit.core.test_alarms import Watched, watched
-from tests.unit.core.test_health import CHECKED, DB, MOVING, REQUIRED, WEB, agreed
+from tests.support.core.health import CHECKED, DB, MOVING, REQUIRED, WEB, agreed
+from tests.support.core.readiness import checked
+from tests.support.core.shop import Shop
 
 SERVICE = replace(MOVING, readiness=CHECKED.readiness)
 KILLED = ExitFacts(signal=9, run_time_ms=500_000)

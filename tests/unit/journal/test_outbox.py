@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -24,7 +24,7 @@ from supvisors.journal.outbox import EventOutbox, read_history
 from supvisors.journal.recall import EventRing
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
-from tests.support.journal.harness import RecordingLog
+from tests.support.journal.harness import RecordingLog, until
 from tests.support.live.nats_setup import servers
 
 FIRST = "a" * 16
@@ -56,12 +56,6 @@ class Host:
         for number in range(first, last + 1):
             self.ring.add(Publish(BODY, ("d.1", boot, number)))
             self.outbox.add(boot, PublishedEvent(number, BODY))
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(120):
-        while not condition():
-            await asyncio.sleep(0.02)
 
 
 @asynccontextmanager

@@ -13,11 +13,7 @@ from hypothesis import strategies as st
 from zmq.utils import z85
 
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
-
-
-def new_key() -> str:
-    """Return a new random public key."""
-    return zmq.curve_keypair()[0].decode()
+from tests.support.keys import new_key
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.keys import KeyKind, KeysError, KeyStore
 from supvisors.keys.rotation import KeyRotation
-from tests.unit.keys.test_keys import new_key
+from tests.support.keys import new_key
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from supvisors.config import ConfigError
 from supvisors.rules import lint_rules, parse_files, parse_rules, read_configured_files
 from supvisors.rules.migrate import migrate_rules
 from tests.support.rules.harness import ADDRESSES, FILE, book, errors_of, in_program, warnings
-from tests.unit.config.test_settings import parse
+from tests.support.settings import parse
 
 CLASSIC = """\
 <?xml version="1.0" encoding="UTF-8"?>

@@ -8,7 +8,7 @@ from supvisors.config import ConfigError
 from supvisors.domain.patterns import HINT
 from supvisors.rules import parse_rules, read_configured_files
 from tests.support.rules.harness import ADDRESSES, errors_of, in_application, in_program
-from tests.unit.config.test_settings import parse
+from tests.support.settings import parse
 
 PROGRAM = "application shop, program web"
 RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</start_sequence>."

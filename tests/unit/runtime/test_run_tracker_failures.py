@@ -16,7 +16,7 @@ from supvisors.domain.runs import (
     Phase,
     RunCommand,
 )
-from tests.unit.runtime.test_run_tracker_health import CHECKED, DB, Host
+from tests.support.run_tracker import CHECKED, DB, Host
 
 SERVICE = replace(CHECKED, counts_failures=True, is_sequenced=True, keeps_running=True)
 

@@ -1,5 +1,7 @@
 """The health of a run follows its process, the rules and the results of the checks."""
 
+from __future__ import annotations
+
 import json
 from dataclasses import replace
 
@@ -7,53 +9,13 @@ import pytest
 
 from supvisors.domain.runs import (
     CheckOutcome,
-    ExecutionId,
     HealthState,
     Instruction,
-    Instructions,
     Phase,
-    Run,
 )
 from supvisors.runtime.run_json import report_to_json, run_from_json
 from supvisors.runtime.run_tracker import RunTracker
-
-DB = "store:db"
-CHECKED = Instruction(DB, is_managed=True, has_checks=True, readiness="tcp 127.0.0.1:5432")
-
-
-class Host:
-    """A tracker with a clock and one program, which has been spawned."""
-
-    def __init__(self, instruction: Instruction | None = CHECKED) -> None:
-        self.now_s = 1000.0
-        self.runs = RunTracker("now", lambda: 5, monotonic_s=lambda: self.now_s)
-        if instruction is not None:
-            self.instruct(instruction)
-        assert self.runs.autostart(DB) is None
-        self.runs.spawned(DB)
-
-    @property
-    def run(self) -> Run:
-        run = self.runs.run(DB)
-        assert run is not None
-        return run
-
-    def instruct(self, instruction: Instruction, digest: str = "first") -> None:
-        self.runs.instruct(Instructions(programs=(instruction,), rules_digest=digest))
-
-    def record(self, outcome: CheckOutcome, execution: ExecutionId | None = None) -> str:
-        self.runs.record_check(DB, execution or self.run.execution_id, outcome, "a reason")
-        return self.run.health.name
-
-    def fail(self) -> float | None:
-        """Let the process become READY and then UNHEALTHY; return the delay of its restart."""
-        self.runs.running(DB)
-        self.record(CheckOutcome.PASSED)
-        assert self.record(CheckOutcome.FAILED) == "UNHEALTHY"
-        return self.runs.health_restart_delay_s(DB, self.run.execution_id)
-
-    def restart(self) -> bool:
-        return self.runs.restart_unhealthy(DB, self.run.execution_id)
+from tests.support.run_tracker import CHECKED, DB, Host
 
 
 def test_process_is_ready_only_when_it_is_running_and_has_passed() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.storage.credentials import nats_problems
-from tests.unit.config.test_settings import parse
+from tests.support.settings import parse
 
 SEED = "SU" + "A" * 56
 

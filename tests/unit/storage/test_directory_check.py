@@ -18,7 +18,7 @@ from supvisors.keys import KeyStore
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from supvisors.system.log import Log
 from tests.support.intruder import NOBODY
-from tests.unit.bus.test_curve import RecordingLog
+from tests.support.recording_log import RecordingLog
 
 FILE = "/etc/supervisord.conf"
 FAR = "<alpha>192.0.2.1, <beta>192.0.2.2"

@@ -37,7 +37,7 @@ from tests.support.disks import Disk, mounted_disk
 from tests.support.journal.harness import LARGE, JournalHarness, RecordingLog, now_ms, sources
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.ports import internal_port
-from tests.unit.publisher.test_events import Source
+from tests.support.publisher.synchronised import Source
 
 pytestmark = pytest.mark.needs("mount")
 

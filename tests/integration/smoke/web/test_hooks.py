@@ -13,10 +13,7 @@ from tests.support.cli.harness import check_one_line, run
 from tests.support.live.harness import wait_for
 from tests.support.ports import free_port
 from tests.support.web.harness import PROGRAMS, Host, receiving, until
-
-
-def hook(name: str, url: str, *lines: str) -> str:
-    return "\n".join([f"[supvisors_hook:{name}]", f"url = {url}/{name}", *lines, ""])
+from tests.support.web.hooks import hook
 
 
 def counts(host: Host, name: str) -> Any:

@@ -14,8 +14,8 @@ from supvisors.agent.relay.service import CACHED_RESPONSES_MAX, CommandCache
 from supvisors.api.results import ClusterBody
 from supvisors.api.roles import Role
 from supvisors.bus import ResponseCallback
-from tests.unit.agent.relay.test_relay import RelayCluster, run_scenario
-from tests.unit.journal.test_outbox import until
+from tests.support.agent.relay import RelayCluster, run_scenario
+from tests.support.journal.harness import until
 
 DONE = {"result": True, "fault": "", "text": ""}
 

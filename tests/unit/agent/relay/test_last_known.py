@@ -23,9 +23,9 @@ from supvisors.domain.model import (
     ProcessState,
     ProcessStatus,
 )
+from tests.support.agent.relay import RelayCluster, run_scenario
 from tests.support.core.fixed_rules import FixedRules
-from tests.unit.agent.relay.test_relay import RelayCluster, run_scenario
-from tests.unit.journal.test_outbox import until
+from tests.support.journal.harness import until
 
 RULES = FixedRules(
     {

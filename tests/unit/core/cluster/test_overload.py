@@ -13,9 +13,9 @@ from supvisors.core.protocol.inputs import HeartbeatReceived, NatsLink
 from supvisors.core.protocol.outputs import FetchStream, SendHeartbeat
 from supvisors.core.reconciler.model import HostState
 from supvisors.domain.model import Topology
+from tests.support.core.list_fetches import asked, meeting_in_nats_mode
 from tests.support.core.roles import RoleStage, director, member
 from tests.support.core.stage import LOCAL, Stage, of
-from tests.unit.core.ingest.test_list_fetches import asked, meeting_in_nats_mode
 
 
 def apply_to_join(stage: RoleStage) -> None:

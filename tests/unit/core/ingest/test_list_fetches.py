@@ -6,17 +6,15 @@ from dataclasses import replace
 
 from supvisors.core import Core, CoreOptions
 from supvisors.core.ingest.list_fetches import FETCHES_MAX, MEMBER_FETCHES_MAX
-from supvisors.core.protocol.inputs import NatsLink, Started, Wake
+from supvisors.core.protocol.inputs import Started, Wake
 from supvisors.core.protocol.messages import HostLost, HostSets, PeerSets
 from supvisors.core.protocol.outputs import AppendRecord, FetchStream, SendHeartbeat
 from supvisors.core.report import PAGE_HOSTS
 from supvisors.domain.model import AddressState as A
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.model import Topology
+from tests.support.core.list_fetches import NAMES, asked, meeting_in_nats_mode
 from tests.support.core.stage import LOCAL, Stage, changed, of, published, stage
 from tests.support.core.taps import tap
-
-NAMES = [f"h{n:02}" for n in range(40)]
 
 
 def meeting() -> Stage:
@@ -25,20 +23,6 @@ def meeting() -> Stage:
     it.handle_input(tap(LOCAL).loaded())
     it.seconds(1)
     return it
-
-
-def meeting_in_nats_mode(names: list[str] = NAMES) -> Stage:
-    """Return the same in NATS mode, with alpha and the last peer as directors."""
-    options = CoreOptions(directors=(LOCAL, names[-1]), topology=Topology.NATS)
-    it = Stage(Core((LOCAL, *names), LOCAL, options), stage(*names, met=False).peers)
-    for input_ in (Started(), NatsLink(True), tap(LOCAL).loaded()):
-        it.handle_input(input_)
-    it.seconds(1)
-    return it
-
-
-def asked(it: Stage) -> list[str]:
-    return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, it.outputs)))
 
 
 def has_voted(it: Stage) -> bool:

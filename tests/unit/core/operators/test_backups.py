@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 import pytest
 
 from supvisors.core.protocol.inputs import MasterRequest, Started
-from supvisors.core.protocol.messages import Backup, Fence, Request, RosterEntry
+from supvisors.core.protocol.messages import Fence, Request, RosterEntry
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState, RulesRecord
 from supvisors.domain.model import (
     ApplicationRule,
@@ -17,6 +17,7 @@ from supvisors.domain.model import (
 )
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
+from tests.support.core.steps import restore
 
 WEB: Final = "shop:web"
 TOOL: Final = "shop:tool"
@@ -35,14 +36,6 @@ def rebuilt() -> ManagedCluster:
     cluster.execute_all()
     assert cluster.where(WEB) == ("beta",)
     return cluster
-
-
-def restore(cluster: ManagedCluster, **content: Any) -> list[str]:
-    """Restore a backup, and return the starts and stops that follow."""
-    cluster.handle_input(
-        MasterRequest(99, Request("restore", backup=Backup(1, 2, **content)), wait=False)
-    )
-    return cluster.run_for(3)
 
 
 def start(name: str) -> DesiredState:

@@ -21,6 +21,7 @@ from supvisors.domain.model import (
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.support.core.managed import ManagedCluster
+from tests.support.core.steps import failure_of
 
 DB = "shop:db"
 WEB = "shop:web"
@@ -40,13 +41,6 @@ def running_shop() -> ManagedCluster:
     cluster = ManagedCluster(rules, {"shop": TOGETHER})
     assert cluster.run_for(2) == [f"start {DB} at beta", f"start {WEB} at beta"]
     return cluster
-
-
-def failure_of(cluster: ManagedCluster, request: int) -> str:
-    response = cluster.response(request)
-    assert response is not None
-    assert response.fault
-    return response.text
 
 
 def test_rolling_restart_is_rejected_in_a_drained_home_that_the_application_cannot_leave() -> None:

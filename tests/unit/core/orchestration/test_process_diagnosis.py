@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from supvisors.core import Policy
@@ -16,25 +14,11 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
+from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL
 
-WEB = "shop:web"
 DB = "shop:db"
-
-
-def warnings(it: ManagedCluster, about: str = "") -> list[str]:
-    return [each for each in it.core.view().warnings if each.startswith(about)]
-
-
-def shop(**rule: object) -> ManagedCluster:
-    """Return a running shop with two required programs; `rule` changes the rule of web."""
-    rules = ranks(db=1, web=2)
-    rules[WEB] = replace(rules[WEB], **rule)  # type: ignore[arg-type]
-    it = ManagedCluster(rules, plain=("tool:tool",))
-    it.execute_all()
-    assert warnings(it) == []
-    return it
 
 
 def test_warns_about_a_crashed_program_until_it_runs_again() -> None:

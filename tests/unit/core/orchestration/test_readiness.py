@@ -19,30 +19,11 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
-from tests.support.core.executing import ExecutingCluster
+from tests.support.core.readiness import checked, started
 
 CHECK = Check(CheckKind.TCP, "127.0.0.1:5432")
 DB = ProcessRule(required=True, start_sequence=1, readiness=CHECK)
 WEB = ProcessRule(start_sequence=2)
-
-
-def checked(cluster: ExecutingCluster, name: str, host: str, outcome: CheckOutcome) -> None:
-    """Report the result of a check, as the agent of a host does."""
-    tap = cluster.nodes[host].tap
-    run = tap.runs.run(name)
-    assert run is not None
-    tap.runs.record_check(name, run.execution_id, outcome, "connection refused")
-    record = tap.changed_reports()
-    assert record is not None
-    cluster.handle_input(host, record)
-    cluster.seconds(1)
-
-
-def started(**rules: ProcessRule) -> ExecutingCluster:
-    named = {f"shop:{name}": rule for name, rule in rules.items()}
-    cluster = ExecutingCluster("alpha", "beta", "gamma", rules=named)
-    cluster.seconds(2)
-    return cluster
 
 
 def test_why_and_plans_name_the_check_that_a_start_sequence_waits_for() -> None:

@@ -20,7 +20,7 @@ from supvisors.domain.model import (
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
-from tests.unit.core.operators.test_backups import restore
+from tests.support.core.steps import restore, succeed
 
 #: The alphabetical order differs from that of the indexes.
 NAMES = [f"shop:w{number}" for number in range(8, 14)]
@@ -47,15 +47,6 @@ def shop(rule: ProcessRule = RULE, formula: str = "") -> ManagedCluster:
     it.run_for(1)
     scale(it, 2)
     return it
-
-
-def succeed(it: ManagedCluster, action: RequestAction, *names: str, count: int = 0) -> list[str]:
-    request = it.ask_master(action, *names, count=count)
-    done = it.run_for(1)
-    response = it.response(request)
-    assert response is not None
-    assert not response.fault, response
-    return sorted(done)
 
 
 def scale(it: ManagedCluster, count: int) -> list[str]:

@@ -21,8 +21,7 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
-from tests.unit.core.orchestration.test_placement_rules import failure_of
-from tests.unit.core.orchestration.test_scale import succeed
+from tests.support.core.steps import failure_of, succeed
 
 PRIMARY = "shop:primary"
 STANDBY = "shop:standby"
