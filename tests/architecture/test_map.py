@@ -34,11 +34,12 @@ def package_paths() -> list[str]:
 
 
 def folders_of_tests() -> list[str]:
-    return [
-        f"tests/{folder.name}/"
-        for folder in sorted((ROOT / "tests").iterdir())
-        if folder.is_dir() and any(folder.glob("*.py"))
-    ]
+    """Return the folders of the first two levels, except helpers and mirrors of a package."""
+    tests = ROOT / "tests"
+    files = (file.relative_to(tests) for file in tests.rglob("*.py"))
+    folders = {"/".join(file.parent.parts[:depth]) for file in files for depth in (1, 2)}
+    folders -= {"", *(f"unit/{name}" for name in packages())}
+    return [f"tests/{name}/" for name in sorted(folders) if not name.startswith("support/")]
 
 
 def test_architecture_page_lists_every_package() -> None:
