@@ -1,7 +1,7 @@
 """Prints, as JSON, the CPU times in s of a master with N hosts: starts, dry runs and losses.
 
-`scale.py` runs this file with the sources and the tests of either checkout on the path, so it uses
-only names that both have. The time of the simulated hosts is not counted.
+`scale.py` runs each checkout's own copy of this file, with the sources and the test helpers of that
+checkout on the path. The time of the simulated hosts is not counted.
 """
 
 from __future__ import annotations

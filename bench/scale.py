@@ -147,7 +147,7 @@ def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
 
 
 def _master_times_s(size: int, programs: str, source: Path) -> dict[str, float]:
-    script = Path(__file__).with_name("mass_start.py")
+    script = source / "bench" / "mass_start.py"
     command = [sys.executable, "-P", str(script), str(size), programs]
     environment = {**os.environ, "PYTHONPATH": f"{source / 'src'}{os.pathsep}{source}"}
     return dict(json.loads(subprocess.check_output(command, env=environment)))
