@@ -39,7 +39,7 @@ IDLE_S = 20
 PAUSES_S = (1, 2, 3, 4, 6, 10)
 
 
-class Cluster:
+class SystemUnderTest:
     """One system in its own lab. The name gives the system and its variants: `nomad-fast`."""
 
     def __init__(self, directory: Path, name: str) -> None:
@@ -200,15 +200,15 @@ class Cluster:
         self._record(Measure.BATCHES, count)
 
 
-STEPS: dict[str, Callable[[Cluster], None]] = {
-    "cold": Cluster.cold,
-    "idle": Cluster.idle,
-    "power_follower": Cluster.power_follower,
-    "power_master": Cluster.power_master,
-    "crash": partial(Cluster.break_service, measure=Measure.CRASH, number=signal.SIGKILL),
-    "hang": partial(Cluster.break_service, measure=Measure.HANG, number=signal.SIGUSR1),
-    "shutdown": Cluster.shutdown,
-    "partition": Cluster.partition,
-    "partition_master": partial(Cluster.partition, on_master=True),
-    "pause": Cluster.pause,
+STEPS: dict[str, Callable[[SystemUnderTest], None]] = {
+    "cold": SystemUnderTest.cold,
+    "idle": SystemUnderTest.idle,
+    "power_follower": SystemUnderTest.power_follower,
+    "power_master": SystemUnderTest.power_master,
+    "crash": partial(SystemUnderTest.break_service, measure=Measure.CRASH, number=signal.SIGKILL),
+    "hang": partial(SystemUnderTest.break_service, measure=Measure.HANG, number=signal.SIGUSR1),
+    "shutdown": SystemUnderTest.shutdown,
+    "partition": SystemUnderTest.partition,
+    "partition_master": partial(SystemUnderTest.partition, on_master=True),
+    "pause": SystemUnderTest.pause,
 }

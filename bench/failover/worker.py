@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from bench.failover.lab import LabError
-from bench.failover.steps import STEPS, Cluster
+from bench.failover.steps import STEPS, SystemUnderTest
 
 STRESSES = ("busy", "loss", "starts")
 POWER_CUTS = ("power_follower", "power_master")
@@ -20,7 +20,7 @@ REPETITIONS = 4
 
 def main(directory: Path, name: str, seconds: int, steps: list[str]) -> int:
     """Run one stress, or each step once and then more power cuts while there is time."""
-    cluster = Cluster(directory, name)
+    cluster = SystemUnderTest(directory, name)
     cluster.place_service()
     if steps[0] in STRESSES:
         with cluster.counting_false_starts():

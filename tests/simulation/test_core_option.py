@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from supvisors.core import PeerLimits
 from supvisors.domain.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.support.checker.history import Action
 from tests.support.sim.faults import NAMES, Plan
+from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.workload import Program, Workload
-from tests.support.sim.world import World
 
 #: The consoles come first, so they would win an election in which they took part.
 CONSOLES: Final = NAMES[:2]
@@ -18,7 +17,7 @@ SERVERS: Final = NAMES[2:5]
 WEB: Final = "shop:web"
 
 
-class Cluster(World):
+class CoreOptionWorld(ScriptedWorld):
     """A mesh whose startup would wait ten minutes for a missing host."""
 
     def __init__(self, addresses: tuple[str, ...] = SERVERS) -> None:
@@ -39,22 +38,6 @@ class Cluster(World):
         super().__init__(1, plans=lambda _: plan, workload=workload)
         self._every(0.1, self.probes.poll)
 
-    def start(self, *names: str) -> None:
-        for name in names:
-            self.hosts[name].start_supervisord()
-
-    def cut_power(self, *names: str) -> None:
-        for name in names:
-            self.hosts[name].lose_power()
-
-    def wait(self, condition: Callable[[], object], timeout_s: float = 30.0) -> None:
-        deadline_s = self.scheduler.now_s + timeout_s
-        while not condition():
-            assert self.scheduler.step(deadline_s), "timed out"
-
-    def pass_time(self, seconds: float) -> None:
-        self.scheduler.run(self.scheduler.now_s + seconds)
-
     def masters(self) -> set[str | None]:
         """Return the masters that the hosts with power follow."""
         agents = (host.agent for host in self.hosts.values() if host.supervisord is not None)
@@ -66,20 +49,20 @@ class Cluster(World):
 
 
 def test_startup_does_not_wait_for_consoles() -> None:
-    cluster = Cluster()
+    cluster = CoreOptionWorld()
     cluster.start(*SERVERS)
     cluster.wait(cluster.running, timeout_s=4.0)
 
 
 def test_startup_waits_for_every_host_of_the_core() -> None:
-    cluster = Cluster()
+    cluster = CoreOptionWorld()
     cluster.start(*CONSOLES, *SERVERS[:2])
     cluster.pass_time(12.0)
     assert (cluster.masters(), cluster.running()) == ({None}, [])
 
 
 def test_consoles_neither_become_master_nor_count_towards_the_quorum() -> None:
-    cluster = Cluster()
+    cluster = CoreOptionWorld()
     cluster.start(*CONSOLES, *SERVERS)
     cluster.wait(lambda: cluster.running() == [SERVERS[0]])
     cluster.cut_power(*CONSOLES, SERVERS[0])
@@ -92,7 +75,7 @@ def test_consoles_neither_become_master_nor_count_towards_the_quorum() -> None:
 
 
 def test_a_console_that_is_switched_on_later_can_issue_commands() -> None:
-    cluster = Cluster()
+    cluster = CoreOptionWorld()
     cluster.start(*SERVERS)
     cluster.wait(cluster.running)
     cluster.start(CONSOLES[0])
@@ -104,7 +87,7 @@ def test_a_console_that_is_switched_on_later_can_issue_commands() -> None:
 
 
 def test_a_cold_start_does_not_wait_for_the_console_on_which_a_program_last_ran() -> None:
-    cluster = Cluster(addresses=(CONSOLES[0], *SERVERS))
+    cluster = CoreOptionWorld(addresses=(CONSOLES[0], *SERVERS))
     cluster.start(*CONSOLES, *SERVERS)
     cluster.wait(lambda: cluster.running() == [CONSOLES[0]])
     cluster.pass_time(3.0)

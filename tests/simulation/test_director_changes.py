@@ -18,7 +18,7 @@ from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.host import Agent
 from tests.support.sim.liveness import POLL_INTERVAL_S
 from tests.support.sim.star_world import StarWorld
-from tests.support.sim.table_world import FIRST, Cluster, has
+from tests.support.sim.table_world import FIRST, TableWorld, has
 from tests.support.sim.workload import Program, Workload
 
 pytestmark = pytest.mark.slow
@@ -39,7 +39,7 @@ SITE = Workload(
 FIRST_REQUEST = 1_000_000
 
 
-class ChangingCluster(Cluster):
+class ChangingWorld(TableWorld):
     """Directors and members, with one program on the member `delta`."""
 
     def __init__(self, topology: Topology, directors: tuple[str, ...] = DIRECTORS) -> None:
@@ -101,7 +101,7 @@ both = pytest.mark.parametrize("topology", [Topology.STAR, Topology.NATS])
 
 @both
 def test_five_directors_survive_the_loss_of_two(topology: Topology) -> None:
-    cluster = ChangingCluster(topology)
+    cluster = ChangingWorld(topology)
     cluster.commit(FIRST)
     assert cluster.change("beta", "promote", "delta") == ""
     assert cluster.change("beta", "promote", "omega") == ""
@@ -112,7 +112,7 @@ def test_five_directors_survive_the_loss_of_two(topology: Topology) -> None:
 
 @both
 def test_dead_director_is_replaced_and_returns_as_a_member(topology: Topology) -> None:
-    cluster = ChangingCluster(topology)
+    cluster = ChangingWorld(topology)
     cluster.cut_power("gamma")
     cluster.pass_time(12.0)
     if topology is Topology.STAR:
@@ -129,7 +129,7 @@ def test_dead_director_is_replaced_and_returns_as_a_member(topology: Topology) -
 
 @both
 def test_only_director_hands_over_to_a_member(topology: Topology) -> None:
-    cluster = ChangingCluster(topology, ("alpha",))
+    cluster = ChangingWorld(topology, ("alpha",))
     assert "last director" in cluster.change("alpha", "demote", "alpha")
     assert cluster.change("alpha", "promote", "delta") == ""
     assert cluster.change("delta", "demote", "alpha") == ""
@@ -144,7 +144,7 @@ def test_only_director_hands_over_to_a_member(topology: Topology) -> None:
 def test_second_of_two_concurrent_director_changes_is_rejected(
     first: tuple[RequestAction, str], second: tuple[RequestAction, str], delay_s: float
 ) -> None:
-    cluster = ChangingCluster(Topology.STAR)
+    cluster = ChangingWorld(Topology.STAR)
     requests = [cluster.begin("alpha", *first)]
     cluster.pass_time(delay_s)
     requests.append(cluster.begin("alpha", *second))
@@ -156,7 +156,7 @@ def test_second_of_two_concurrent_director_changes_is_rejected(
 
 
 def test_master_is_demoted_while_one_of_four_voters_is_down() -> None:
-    cluster = ChangingCluster(Topology.STAR)
+    cluster = ChangingWorld(Topology.STAR)
     assert cluster.change("alpha", "promote", "omega") == ""
     assert cluster.master.host.address == "alpha"
     cluster.cut_power("gamma")
@@ -165,7 +165,7 @@ def test_master_is_demoted_while_one_of_four_voters_is_down() -> None:
     cluster.check("beta", "gamma", "omega", down="gamma")
 
 
-def _is_stored_anywhere(cluster: ChangingCluster) -> bool:
+def _is_stored_anywhere(cluster: ChangingWorld) -> bool:
     return any(DIRECTORS_KEY in cluster.agent(name).core.table.stored for name in DIRECTORS)
 
 
@@ -175,9 +175,9 @@ def _is_stored_anywhere(cluster: ChangingCluster) -> bool:
     "moment", [_is_stored_anywhere, lambda cluster: cluster.director_changes.records != []]
 )
 def test_promotion_or_demotion_completes_after_the_master_is_lost(
-    topology: Topology, action: RequestAction, moment: Callable[[ChangingCluster], bool]
+    topology: Topology, action: RequestAction, moment: Callable[[ChangingWorld], bool]
 ) -> None:
-    cluster = ChangingCluster(topology)
+    cluster = ChangingWorld(topology)
     master = cluster.master.host.address
     name = "omega" if action == "promote" else master
     request = cluster.begin(cluster.follower(), action, name)
@@ -189,7 +189,7 @@ def test_promotion_or_demotion_completes_after_the_master_is_lost(
 
 @both
 def test_director_that_missed_two_changes_learns_them(topology: Topology) -> None:
-    cluster = ChangingCluster(topology)
+    cluster = ChangingWorld(topology)
     cluster.hosts["gamma"].kill_agent()
     cluster.pass_time(12.0)
     assert cluster.change("alpha", "promote", "omega") == ""
@@ -200,7 +200,7 @@ def test_director_that_missed_two_changes_learns_them(topology: Topology) -> Non
 
 
 def test_demoted_director_discards_a_disable_that_no_master_has_received() -> None:
-    cluster = ChangingCluster(Topology.STAR)
+    cluster = ChangingWorld(Topology.STAR)
     assert cluster.change("alpha", "promote", "delta") == ""
     assert cluster.change("delta", "enable", "shop:db") == ""  # this one is delivered
     others = [name for name in NAMES if name != "delta"]
@@ -223,7 +223,7 @@ def test_demoted_director_discards_a_disable_that_no_master_has_received() -> No
 
 
 def test_outdated_director_learns_the_new_directors_from_hosts_named_in_the_lease() -> None:
-    cluster = ChangingCluster(Topology.NATS, ("alpha", "beta"))
+    cluster = ChangingWorld(Topology.NATS, ("alpha", "beta"))
     cluster.hosts["beta"].kill_agent()
     cluster.pass_time(15.0)
     assert cluster.change("alpha", "promote", "omega") == ""
@@ -234,7 +234,7 @@ def test_outdated_director_learns_the_new_directors_from_hosts_named_in_the_leas
     cluster.check("omega", down="alpha")
 
 
-def _name_itself_a_director(cluster: ChangingCluster, name: str, *others: str) -> None:
+def _name_itself_a_director(cluster: ChangingWorld, name: str, *others: str) -> None:
     host = cluster.hosts[name]
     host.stop_agent()
     host.directors = None
@@ -247,7 +247,7 @@ def _name_itself_a_director(cluster: ChangingCluster, name: str, *others: str) -
 def test_host_that_is_a_director_only_in_its_own_configuration_never_becomes_master(
     topology: Topology,
 ) -> None:
-    cluster = ChangingCluster(topology)
+    cluster = ChangingWorld(topology)
     _name_itself_a_director(cluster, "omega", "alpha", "beta")
     cluster.pass_time(3.0)
     for name in DIRECTORS:
@@ -263,7 +263,7 @@ def test_host_that_is_a_director_only_in_its_own_configuration_never_becomes_mas
 
 
 def test_recover_makes_a_member_the_director_when_all_are_lost() -> None:
-    cluster = ChangingCluster(Topology.NATS, ("alpha",))
+    cluster = ChangingWorld(Topology.NATS, ("alpha",))
     assert cluster.change("alpha", "promote", "beta") == ""
     cluster.cut_power("alpha", "beta")
     _name_itself_a_director(cluster, "omega")
@@ -279,6 +279,6 @@ def test_recover_makes_a_member_the_director_when_all_are_lost() -> None:
 
 
 def test_mesh_rejects_a_promotion() -> None:
-    cluster = ChangingCluster(Topology.MESH, NAMES)
+    cluster = ChangingWorld(Topology.MESH, NAMES)
     assert "mesh" in cluster.change("alpha", "promote", "beta")
     assert "mesh" in cluster.change("alpha", "demote", "beta")

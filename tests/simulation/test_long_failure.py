@@ -20,8 +20,8 @@ from tests.support.checker.history import Action
 from tests.support.rules.harness import book, in_application
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Agent
+from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.workload import Program, Workload
-from tests.support.sim.world import World
 from tests.support.web.hooks import Receiver
 
 pytestmark = pytest.mark.also_in("soak")
@@ -39,7 +39,7 @@ FILL_S: Final = 8 * HOUR_S
 STEP_S: Final = 10
 
 
-class Cluster(World):
+class FailingServiceWorld(ScriptedWorld):
     """Two hosts on which a service always fails to start, and the history and a hook of one."""
 
     def __init__(self, elements: str) -> None:
@@ -55,8 +55,7 @@ class Cluster(World):
         super().__init__(1, plans=lambda _rng: plan, workload=workload)
         self.entries = SystemHistory(None)
         self.hook = Receiver()
-        for host in self.hosts.values():
-            host.start_supervisord()
+        self.start(*self.hosts)
 
     def before(self, agent: Agent, input_: Input) -> None:
         """Check no invariants, because they would take most of the time."""
@@ -79,7 +78,7 @@ class Cluster(World):
     def steps(self, duration_s: int) -> Iterator[None]:
         """Let time pass, and yield after each step."""
         for _ in range(duration_s // STEP_S):
-            self.scheduler.run(self.scheduler.now_s + STEP_S)
+            self.pass_time(STEP_S)
             self.hook.wait(STEP_S)
             yield
 
@@ -107,7 +106,7 @@ def references(core: Core) -> int:
 
 
 def test_warning_lasts_even_if_the_table_arrives_before_the_event_of_a_failure() -> None:
-    cluster = Cluster(TOGETHER)
+    cluster = FailingServiceWorld(TOGETHER)
     cluster.shown(300)
     while cluster.scheduler.step(900):
         assert all(agent.view.warnings for agent in cluster.agents)
@@ -125,7 +124,7 @@ def test_warning_lasts_even_if_the_table_arrives_before_the_event_of_a_failure()
 def test_service_that_never_starts_causes_one_report_and_no_growth_and_can_be_stopped(
     monkeypatch: pytest.MonkeyPatch, elements: str, days: int
 ) -> None:
-    cluster = Cluster(elements)
+    cluster = FailingServiceWorld(elements)
     monkeypatch.setattr(time, "time_ns", lambda: cluster.hosts[HOSTS[0]].wall_ns)
     cluster.shown(300)  # until the first pass over the hosts has failed
     shown = cluster.shown(FILL_S)

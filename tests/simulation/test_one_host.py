@@ -22,9 +22,9 @@ from tests.support.sim.faults import Plan
 from tests.support.sim.host import Agent, Setting
 from tests.support.sim.liveness import POLL_INTERVAL_S
 from tests.support.sim.operators import _context
+from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.supervisord import Supervisord
 from tests.support.sim.workload import Program, Workload
-from tests.support.sim.world import World
 
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta", "gamma")
 DB: Final = "shop:db"
@@ -54,7 +54,7 @@ def _key(namespec: str) -> tuple[str, str]:
     return group, name
 
 
-class Cluster(World):
+class HostCommandWorld(ScriptedWorld):
     """A cluster in which only the test acts. Alpha is the master, and commands go to beta."""
 
     def __init__(self) -> None:
@@ -72,8 +72,7 @@ class Cluster(World):
         self._responses: dict[object, CompleteRequest] = {}
         self._requests = 0
         self._every(POLL_INTERVAL_S, self.probes.poll)
-        for host in self.hosts.values():
-            host.start_supervisord()
+        self.start(*self.hosts)
         self.until(lambda: len(self.pids(WEB)) == 3 and bool(self.pids("big:two")))
         self.pass_time(2.0)
 
@@ -94,19 +93,11 @@ class Cluster(World):
                 assert output.request not in self._responses, f"a second response: {output}"
                 self._responses[output.request] = output
 
-    def pass_time(self, duration_s: float = SETTLE_S) -> None:
-        self.scheduler.run(self.scheduler.now_s + duration_s)
-
     def until(self, holds: Callable[[], bool]) -> None:
         deadline_s = self.scheduler.now_s + 90.0
         while not holds():
             assert self.scheduler.now_s < deadline_s, self.everything()
             self.pass_time(0.1)
-
-    def agent(self, host: str = "beta") -> Agent:
-        agent = self.hosts[host].agent
-        assert agent is not None
-        return agent
 
     def supervisord(self, host: str) -> Supervisord:
         supervisord = self.hosts[host].supervisord
@@ -114,10 +105,10 @@ class Cluster(World):
         return supervisord
 
     def send(self, method: str, *params: object) -> int:
-        deferred = handlers.perform(_context(self.agent()), method, params)
+        deferred = handlers.perform(_context(self.agent("beta")), method, params)
         assert isinstance(deferred, handlers.Deferred)
         self._requests += 1
-        self.agent().handle_input(deferred.make_input(self._requests))
+        self.agent("beta").handle_input(deferred.make_input(self._requests))
         return self._requests
 
     def result(self, request: int) -> str:
@@ -133,7 +124,9 @@ class Cluster(World):
             return f"{error.fault}: {error.text}"
 
     def preview(self, namespec: str, action: str, host: str) -> list[str]:
-        found = handlers.perform(_context(self.agent()), "plan_on_host", (namespec, action, host))
+        found = handlers.perform(
+            _context(self.agent("beta")), "plan_on_host", (namespec, action, host)
+        )
         assert isinstance(found, handlers.Computation)
         body: Any = found.work()
         return [f"{each['verb']} {each['namespec']} {each['address']}" for each in body["steps"]]
@@ -157,18 +150,18 @@ class Cluster(World):
         for host in hosts:
             self.supervisord(host).start_manually(_key(namespec))
         self.pass_time(3.0)
-        assert namespec in self.agent().view.conflicts
+        assert namespec in self.agent("beta").view.conflicts
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster()
+def cluster() -> HostCommandWorld:
+    return HostCommandWorld()
 
 
 @pytest.fixture(scope="module")
-def unchanged() -> Cluster:
+def unchanged() -> HostCommandWorld:
     """A cluster for the commands that must change nothing. `shop:pinned` is in conflict."""
-    cluster = Cluster()
+    cluster = HostCommandWorld()
     cluster.duplicate("shop:pinned", "beta")
     return cluster
 
@@ -202,7 +195,7 @@ def unchanged() -> Cluster:
     ],
 )
 def test_a_rejected_command_gives_its_reason_and_stops_nothing(
-    unchanged: Cluster, call: tuple[Any, ...], fault: str, reason: str
+    unchanged: HostCommandWorld, call: tuple[Any, ...], fault: str, reason: str
 ) -> None:
     before = unchanged.everything()
     result = unchanged.do(*call, True)
@@ -225,12 +218,12 @@ def test_a_rejected_command_gives_its_reason_and_stops_nothing(
     ],
 )
 def test_a_dry_run_lists_the_steps_for_the_named_host(
-    unchanged: Cluster, call: tuple[str, str, str], steps: list[str]
+    unchanged: HostCommandWorld, call: tuple[str, str, str], steps: list[str]
 ) -> None:
     assert unchanged.preview(*call) == steps
 
 
-def test_a_drained_host_accepts_only_stops(cluster: Cluster) -> None:
+def test_a_drained_host_accepts_only_stops(cluster: HostCommandWorld) -> None:
     cluster.do("drain", "gamma", True)
     cluster.duplicate(DB, "gamma")
     before = cluster.everything()
@@ -246,15 +239,15 @@ def test_a_drained_host_accepts_only_stops(cluster: Cluster) -> None:
     assert cluster.where(WEB) == ["alpha", "beta"]
 
 
-def test_a_lost_host_accepts_only_the_stop_of_its_replica(cluster: Cluster) -> None:
+def test_a_lost_host_accepts_only_the_stop_of_its_replica(cluster: HostCommandWorld) -> None:
     cluster.hosts["gamma"].lose_power()
-    cluster.pass_time()
+    cluster.pass_time(SETTLE_S)
     before = cluster.everything()
     assert "that host is not running" in cluster.do("move_process", DB, "gamma", True)
     assert "that host is SILENT" in cluster.do("stop_on_host", DB, "gamma", True)
     assert cluster.do("stop_on_host", WEB, "gamma", True) == ""
     cluster.hosts["gamma"].start_supervisord()
-    cluster.pass_time()
+    cluster.pass_time(SETTLE_S)
     assert cluster.pids(DB) == before[DB]
     assert cluster.pids(WEB) == before[WEB]
 
@@ -262,7 +255,7 @@ def test_a_lost_host_accepts_only_the_stop_of_its_replica(cluster: Cluster) -> N
 @pytest.mark.parametrize("host", ["alpha", "gamma"])
 @pytest.mark.parametrize("name", [DB, WEB, PLAIN])
 def test_restart_and_stop_leave_the_other_copies_alone(
-    cluster: Cluster, name: str, host: str
+    cluster: HostCommandWorld, name: str, host: str
 ) -> None:
     if name == DB:
         cluster.duplicate(DB, "gamma")
@@ -281,7 +274,7 @@ def test_restart_and_stop_leave_the_other_copies_alone(
         assert cluster.pids(name).keys() - others.keys() == {host}
 
 
-def test_a_repeated_stop_of_a_duplicate_spares_the_other_copy(cluster: Cluster) -> None:
+def test_a_repeated_stop_of_a_duplicate_spares_the_other_copy(cluster: HostCommandWorld) -> None:
     before = cluster.pids(DB)
     cluster.duplicate(DB, "gamma")
     cluster.send("stop_on_host", DB, "gamma", False)
@@ -292,7 +285,7 @@ def test_a_repeated_stop_of_a_duplicate_spares_the_other_copy(cluster: Cluster) 
     assert cluster.pids(DB) == before
 
 
-def test_a_stop_during_the_restart_of_a_duplicate_wins(cluster: Cluster) -> None:
+def test_a_stop_during_the_restart_of_a_duplicate_wins(cluster: HostCommandWorld) -> None:
     cluster.duplicate(DB, "gamma")
     request = cluster.send("restart_on_host", DB, "gamma", "", True)
     cluster.until(lambda: bool(cluster.pids(DB, ProcessState.STOPPING)))
@@ -302,14 +295,16 @@ def test_a_stop_during_the_restart_of_a_duplicate_wins(cluster: Cluster) -> None
     assert cluster.where(DB) == []
 
 
-def test_the_stop_of_a_group_on_one_host_succeeds_with_a_duplicate(cluster: Cluster) -> None:
+def test_the_stop_of_a_group_on_one_host_succeeds_with_a_duplicate(
+    cluster: HostCommandWorld,
+) -> None:
     cluster.duplicate(DB, "gamma")
     assert cluster.do("stop_on_host", "shop:*", "gamma", True) == ""
     assert (cluster.where(DB), cluster.where(WEB)) == (["alpha"], ["alpha", "beta"])
 
 
 def test_a_stopped_replica_stays_stopped_after_agent_restarts_and_a_reboot(
-    cluster: Cluster,
+    cluster: HostCommandWorld,
 ) -> None:
     assert cluster.do("stop_on_host", WEB, "gamma", True) == ""
     before = cluster.pids(WEB)
@@ -317,16 +312,16 @@ def test_a_stopped_replica_stays_stopped_after_agent_restarts_and_a_reboot(
         host.kill_agent()
     for host in cluster.hosts.values():
         host.start_agent()
-    cluster.pass_time()
+    cluster.pass_time(SETTLE_S)
     assert cluster.pids(WEB) == before
     cluster.hosts["gamma"].reboot(2.0)
-    cluster.pass_time()
+    cluster.pass_time(SETTLE_S)
     assert cluster.pids(WEB) == before
     assert cluster.do("start_on_host", WEB, "gamma", "", True) == ""
     assert cluster.where(WEB) == list(HOSTS)
 
 
-def test_a_start_on_one_host_leaves_the_other_replicas_stopped(cluster: Cluster) -> None:
+def test_a_start_on_one_host_leaves_the_other_replicas_stopped(cluster: HostCommandWorld) -> None:
     assert cluster.do("stop_application", "shop", True) == ""
     assert cluster.do("start_on_host", WEB, "beta", "", True) == ""
     assert cluster.do("start_on_host", DB, "gamma", "", True) == ""
@@ -335,31 +330,33 @@ def test_a_start_on_one_host_leaves_the_other_replicas_stopped(cluster: Cluster)
 
 
 @pytest.mark.parametrize("host", HOSTS)
-def test_keep_stops_the_copies_on_all_other_hosts(cluster: Cluster, host: str) -> None:
+def test_keep_stops_the_copies_on_all_other_hosts(cluster: HostCommandWorld, host: str) -> None:
     cluster.duplicate(DB, "beta", "gamma")
     cluster.duplicate("shop:pinned", "beta")
-    assert any("conciliate --keep HOST shop:db" in each for each in cluster.agent().view.warnings)
+    assert any(
+        "conciliate --keep HOST shop:db" in each for each in cluster.agent("beta").view.warnings
+    )
     kept = {host: cluster.pids(DB)[host]}
     assert cluster.do("keep_copy", DB, host, True) == ""
     assert not cluster.pids(DB, ProcessState.STOPPING)
     cluster.pass_time(5.0)
     assert cluster.pids(DB) == kept
-    assert cluster.agent().view.conflicts == ("shop:pinned",)
+    assert cluster.agent("beta").view.conflicts == ("shop:pinned",)
 
 
-def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: Cluster) -> None:
+def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: HostCommandWorld) -> None:
     cluster.duplicate(DB, "gamma")
     before = cluster.pids(DB)["alpha"]
-    deferred = handlers.perform(_context(cluster.agent()), "keep_copy", (DB, "gamma", True))
+    deferred = handlers.perform(_context(cluster.agent("beta")), "keep_copy", (DB, "gamma", True))
     assert isinstance(deferred, handlers.Deferred)
     cluster.supervisord("gamma").crash(_key(DB))
     cluster.pass_time(1.0)
-    cluster.agent().handle_input(deferred.make_input(99))
+    cluster.agent("beta").handle_input(deferred.make_input(99))
     assert "not in conflict" in cluster.result(99)
     assert cluster.pids(DB) == {"alpha": before}
 
 
-def test_a_moved_program_keeps_its_failover(cluster: Cluster) -> None:
+def test_a_moved_program_keeps_its_failover(cluster: HostCommandWorld) -> None:
     assert cluster.do("move_process", DB, "gamma", True) == ""
     moved = cluster.pids(DB)
     assert list(moved) == ["gamma"]
@@ -369,24 +366,26 @@ def test_a_moved_program_keeps_its_failover(cluster: Cluster) -> None:
     cluster.until(lambda: cluster.where(DB) == ["alpha"])
 
 
-def test_a_move_falls_back_and_fails_if_the_target_cannot_start_it(cluster: Cluster) -> None:
+def test_a_move_falls_back_and_fails_if_the_target_cannot_start_it(
+    cluster: HostCommandWorld,
+) -> None:
     result = cluster.do("move_process", "shop:broken", "gamma", True)
     assert "runs on alpha instead of gamma, because gamma failed to run it" in result
     after = cluster.pids("shop:broken")
-    cluster.pass_time()
+    cluster.pass_time(SETTLE_S)
     assert cluster.pids("shop:broken") == after != {}
 
 
-def _move_until_stopping(cluster: Cluster) -> int:
+def _move_until_stopping(cluster: HostCommandWorld) -> int:
     request = cluster.send("move_process", DB, "gamma", True)
     cluster.until(lambda: bool(cluster.pids(DB, ProcessState.STOPPING)))
     return request
 
 
 @pytest.mark.parametrize("fault", ["kill_agent", "lose_power"])
-def test_the_next_master_finishes_a_move(cluster: Cluster, fault: str) -> None:
+def test_the_next_master_finishes_a_move(cluster: HostCommandWorld, fault: str) -> None:
     request = _move_until_stopping(cluster)
-    assert cluster.agent().view.master == "alpha"
+    assert cluster.agent("beta").view.master == "alpha"
     getattr(cluster.hosts["alpha"], fault)()
     if fault == "kill_agent":
         cluster.scheduler.schedule(10.0, cluster.hosts["alpha"].start_agent)
@@ -394,14 +393,14 @@ def test_the_next_master_finishes_a_move(cluster: Cluster, fault: str) -> None:
     assert cluster.where(DB) == ["gamma"]
 
 
-def test_a_move_falls_back_and_fails_if_the_target_is_lost(cluster: Cluster) -> None:
+def test_a_move_falls_back_and_fails_if_the_target_is_lost(cluster: HostCommandWorld) -> None:
     request = _move_until_stopping(cluster)
     cluster.hosts["gamma"].lose_power()
     assert "instead of gamma" in cluster.result(request)
     assert cluster.where(DB) == ["alpha"]
 
 
-def test_a_stop_during_a_move_wins(cluster: Cluster) -> None:
+def test_a_stop_during_a_move_wins(cluster: HostCommandWorld) -> None:
     request = _move_until_stopping(cluster)
     assert cluster.do("stop_process", DB, True) == ""
     assert "it was stopped" in cluster.result(request)

@@ -27,7 +27,7 @@ from tests.support.live.nats_setup import servers
 from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.storage import Stream
-from tests.support.sim.table_world import FIRST, SECOND, Cluster, has
+from tests.support.sim.table_world import FIRST, SECOND, TableWorld, has
 
 
 class RealStream(Stream):
@@ -73,15 +73,15 @@ def stream(server_url: str) -> Iterator[RealStream]:
 
 
 @pytest.fixture(params=["replicated", pytest.param("jetstream", marks=pytest.mark.slow)])
-def cluster(request: pytest.FixtureRequest) -> Cluster:
+def cluster(request: pytest.FixtureRequest) -> TableWorld:
     is_nats = request.param == "jetstream"
-    return Cluster(stream=request.getfixturevalue("stream") if is_nats else None)
+    return TableWorld(stream=request.getfixturevalue("stream") if is_nats else None)
 
 
 # --- both stores ---------------------------------------------------------------------------
 
 
-def test_commit_takes_one_round_trip_and_reaches_every_director(cluster: Cluster) -> None:
+def test_commit_takes_one_round_trip_and_reaches_every_director(cluster: TableWorld) -> None:
     began_s = cluster.scheduler.now_s
     cluster.commit(FIRST)
     assert cluster.scheduler.now_s - began_s < 0.03
@@ -91,7 +91,7 @@ def test_commit_takes_one_round_trip_and_reaches_every_director(cluster: Cluster
         assert agent.core.table.is_current
 
 
-def test_idle_cluster_sends_and_writes_nothing(cluster: Cluster) -> None:
+def test_idle_cluster_sends_and_writes_nothing(cluster: TableWorld) -> None:
     cluster.outputs.clear()
     cluster.pass_time(5.0)
     kinds = SendTableMessage | SaveTable | TableStreamOutput
@@ -99,7 +99,7 @@ def test_idle_cluster_sends_and_writes_nothing(cluster: Cluster) -> None:
 
 
 def test_table_and_epoch_survive_a_cluster_power_cut_even_if_the_master_never_returns(
-    cluster: Cluster,
+    cluster: TableWorld,
 ) -> None:
     cluster.commit(FIRST)
     old = cluster.master
@@ -110,7 +110,7 @@ def test_table_and_epoch_survive_a_cluster_power_cut_even_if_the_master_never_re
     assert cluster.master.view.epoch > epoch
 
 
-def test_deposed_master_commits_nothing(cluster: Cluster) -> None:
+def test_deposed_master_commits_nothing(cluster: TableWorld) -> None:
     old = cluster.master
     old.host.freeze()
     cluster.wait(lambda: len(cluster.masters()) == 2)
@@ -125,7 +125,7 @@ def test_deposed_master_commits_nothing(cluster: Cluster) -> None:
 
 
 def test_large_batch_is_committed_and_fetched_whole(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: TableWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("supvisors.bus.nats.table_stream.PART_BYTES_MAX", 20_000)
     records = [ApplicationRecord(f"application{n}", n * 7919) for n in range(6_000)]
@@ -147,7 +147,7 @@ def test_large_batch_is_committed_and_fetched_whole(
 
 @pytest.mark.slow
 def test_deleted_stream_is_restored_by_the_master(stream: RealStream) -> None:
-    cluster = Cluster(stream=stream)
+    cluster = TableWorld(stream=stream)
     cluster.commit(FIRST)
     assert not stream.loop.run_until_complete(stream.client.is_lost())
     stream.purge()
@@ -162,7 +162,7 @@ def test_deleted_stream_is_restored_by_the_master(stream: RealStream) -> None:
 
 
 def test_nats_master_commits_again_after_every_copy_of_the_table_is_lost() -> None:
-    cluster = Cluster(stream=Stream())
+    cluster = TableWorld(stream=Stream())
     cluster.commit(FIRST)
     cluster.pass_time(1.0)
     cluster.cut_power(*cluster.hosts)
@@ -176,7 +176,7 @@ def test_nats_master_commits_again_after_every_copy_of_the_table_is_lost() -> No
 
 @pytest.mark.slow
 def test_deleted_stream_is_restored_from_the_newest_copy(stream: RealStream) -> None:
-    cluster = Cluster(stream=stream)
+    cluster = TableWorld(stream=stream)
     cluster.hosts["alpha"].disk.is_full = True
     cluster.hosts["beta"].disk.is_full = True
     cluster.commit(FIRST)
@@ -193,7 +193,7 @@ def test_long_stream_is_replaced_by_a_snapshot(
     stream: RealStream, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("supvisors.core.replication.streamed.STREAM_LENGTH_MAX", 3)
-    cluster = Cluster(stream=stream)
+    cluster = TableWorld(stream=stream)
     records = [ApplicationRecord(f"application{n}") for n in range(7)]
     for record in records:
         cluster.commit(record)
@@ -211,7 +211,7 @@ def test_long_stream_is_replaced_by_a_snapshot(
 
 
 def test_master_that_briefly_lost_its_quorum_commits_again() -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     master = cluster.master
     name = master.host.address
     inbound = [(other, name) for other in cluster.hosts if other != name]
@@ -227,7 +227,7 @@ def test_master_that_briefly_lost_its_quorum_commits_again() -> None:
 
 
 def test_full_disks_stop_commits_only_on_a_majority() -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     cluster.hosts["alpha"].disk.is_full = True
     cluster.commit(FIRST)
     cluster.hosts["beta"].disk.is_full = True
@@ -242,7 +242,7 @@ def test_full_disks_stop_commits_only_on_a_majority() -> None:
 
 @pytest.mark.parametrize("is_noticed", [False, True])
 def test_voter_that_lost_its_disk_counts_only_after_it_has_the_table(is_noticed: bool) -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     cluster.cut_power("gamma")
     cluster.commit(FIRST)
     cluster.cut_power("alpha", "beta")
@@ -259,7 +259,7 @@ def test_voter_that_lost_its_disk_counts_only_after_it_has_the_table(is_noticed:
 
 
 def test_cluster_continues_with_the_last_surviving_table_once_all_directors_respond() -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     cluster.commit(FIRST)
     cluster.pass_time(1.0)
     cluster.cut_power("beta", "gamma")
@@ -273,7 +273,7 @@ def test_cluster_continues_with_the_last_surviving_table_once_all_directors_resp
 
 @pytest.mark.parametrize("order", [NAMES, NAMES[::-1]], ids=["master first", "master last"])
 def test_voters_follow_orderly_shutdowns_down_to_three_and_back(order: tuple[str, ...]) -> None:
-    cluster = Cluster(5)
+    cluster = TableWorld(5)
     for name in order[:3]:
         cluster.shut_down(name)
         cluster.commit(ApplicationRecord(name))
@@ -287,7 +287,7 @@ def test_voters_follow_orderly_shutdowns_down_to_three_and_back(order: tuple[str
 
 @pytest.mark.parametrize("count", [3, 4, 5])
 def test_cluster_restarts_without_the_host_that_was_shut_down_last(count: int) -> None:
-    cluster = Cluster(count)
+    cluster = TableWorld(count)
     cluster.commit(FIRST)
     for name in NAMES[:count]:
         cluster.shut_down(name)
@@ -296,7 +296,7 @@ def test_cluster_restarts_without_the_host_that_was_shut_down_last(count: int) -
 
 
 def test_last_running_host_has_no_master_until_an_operator_recovers() -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     cluster.shut_down("alpha")
     cluster.shut_down("beta")
     assert cluster.masters() == []
@@ -309,7 +309,7 @@ def test_last_running_host_has_no_master_until_an_operator_recovers() -> None:
 def test_voters_that_an_older_version_reduced_to_one_grow_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     with monkeypatch.context() as patch:
         patch.setattr("supvisors.core.replication.quorum.VOTERS_MIN", 1)
         for name in NAMES[:3]:
@@ -323,13 +323,13 @@ def test_voters_that_an_older_version_reduced_to_one_grow_again(
 
 
 def test_one_host_of_two_continues_after_the_other_is_shut_down() -> None:
-    cluster = Cluster(2)
+    cluster = TableWorld(2)
     cluster.shut_down("alpha")
     cluster.commit(FIRST)
 
 
 def test_cluster_shutdown_leaves_the_voters_unchanged() -> None:
-    cluster = Cluster(5)
+    cluster = TableWorld(5)
     cluster.operators._send("alpha", None, "shutdown")
     for host in cluster.hosts.values():
         host.abandoned = True
@@ -343,7 +343,7 @@ def test_cluster_shutdown_leaves_the_voters_unchanged() -> None:
 
 
 def test_recovery_restores_service_and_outranks_a_lost_host_that_returns() -> None:
-    cluster = Cluster(5)
+    cluster = TableWorld(5)
     cluster.hosts["omega"].disk.is_full = True
     cluster.commit(FIRST)
     cluster.pass_time(1.0)
@@ -363,7 +363,7 @@ def test_recovery_restores_service_and_outranks_a_lost_host_that_returns() -> No
 
 
 def test_two_partitioned_hosts_each_commit_and_the_surviving_masters_table_wins() -> None:
-    cluster = Cluster(2)
+    cluster = TableWorld(2)
     cluster.inject(Fault(cluster.scheduler.now_s, "partition", ("alpha",), 15.0))
     cluster.wait(lambda: len(cluster.masters()) == 2)
     cluster.commit(FIRST, at=cluster.agent("alpha"))
@@ -376,7 +376,7 @@ def test_two_partitioned_hosts_each_commit_and_the_surviving_masters_table_wins(
 
 
 def test_simulator_detects_a_commit_without_a_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = Cluster()
+    cluster = TableWorld()
     with monkeypatch.context() as patch:
         patch.setattr(Quorum, "is_reached", lambda _self, hosts: bool(hosts))
         cluster.inject(Fault(cluster.scheduler.now_s, "partition", ("alpha",), 30.0))

@@ -23,7 +23,7 @@ from tests.support.checker.history import NEVER, Action
 from tests.support.sim.faults import NAMES
 from tests.support.sim.nats_servers import POLL_INTERVAL_S
 from tests.support.sim.star_watch import StarWatch
-from tests.support.sim.table_world import FIRST, SECOND, Cluster, has
+from tests.support.sim.table_world import FIRST, SECOND, TableWorld, has
 from tests.support.sim.workload import Program, Workload
 
 pytestmark = pytest.mark.slow
@@ -59,7 +59,7 @@ SITE = Workload(
 )
 
 
-class MovingCluster(Cluster):
+class MovingWorld(TableWorld):
     """Begins as a mesh."""
 
     topology = MESH
@@ -141,7 +141,7 @@ MOVES = [
 def test_topology_change_affects_no_program_whichever_agents_start_first(
     source: Topology, target: Topology, first: str
 ) -> None:
-    cluster = MovingCluster()
+    cluster = MovingWorld()
     if source is not MESH:
         cluster.move(source)
     cluster.command(Action.STOP, "shop:mail")
@@ -160,7 +160,7 @@ def test_topology_change_affects_no_program_whichever_agents_start_first(
 
 @pytest.mark.also_in("live-long")
 def test_first_master_in_nats_mode_waits_for_a_director_with_a_newer_copy() -> None:
-    cluster = MovingCluster()
+    cluster = MovingWorld()
     cluster.stop_agents("gamma")
     cluster.commit(FIRST)
     cluster.configure(NATS)
@@ -172,7 +172,7 @@ def test_first_master_in_nats_mode_waits_for_a_director_with_a_newer_copy() -> N
 
 
 def test_outdated_table_from_an_earlier_topology_never_replaces_the_current_one() -> None:
-    cluster = MovingCluster()
+    cluster = MovingWorld()
     cluster.move(NATS)
     cluster.stop_agents(*MEMBERS, "alpha", "beta")
     for _ in range(4):  # the stream and this director reach epochs that no other host knows
@@ -192,7 +192,7 @@ def test_outdated_table_from_an_earlier_topology_never_replaces_the_current_one(
 
 @pytest.mark.also_in("live-long")
 def test_director_without_a_table_does_not_load_an_outdated_nats_stream() -> None:
-    cluster = MovingCluster()
+    cluster = MovingWorld()
     cluster.move(NATS)
     cluster.move(STAR)
     record = ApplicationRecord("in the star")
@@ -204,7 +204,7 @@ def test_director_without_a_table_does_not_load_an_outdated_nats_stream() -> Non
 
 
 def test_host_turned_member_keeps_a_program_stopped_before_it_reaches_a_director() -> None:
-    cluster = MovingCluster()
+    cluster = MovingWorld()
     cluster.command(Action.STOP, "shop:mail")
     cluster.configure(STAR)
     cluster.start_agents("delta")
@@ -216,7 +216,7 @@ def test_host_turned_member_keeps_a_program_stopped_before_it_reaches_a_director
 
 @pytest.mark.parametrize("is_killed", [False, True], ids=["stopped", "killed"])
 def test_last_report_of_a_member_survives_a_restart_of_all_directors(is_killed: bool) -> None:
-    cluster = MovingCluster()
+    cluster = MovingWorld()
     cluster.move(NATS)
 
     def shown() -> list[tuple[str, ProcessState, int]]:

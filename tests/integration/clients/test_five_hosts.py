@@ -22,7 +22,7 @@ from supvisors.domain.model import ProcessState
 from tests.support.client.followers import Follower, FollowerLog, Followers
 from tests.support.client.languages import commands_of_all, wait_for_events
 from tests.support.live import eventlog
-from tests.support.live.cluster import QUICK, Cluster, cluster
+from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.soak.processes import IS_LONG
 
@@ -55,7 +55,7 @@ stderr_logfile = %(here)s/witness.err
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Cluster]:
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
     options = f"{QUICK}\nstate_dir = %(here)s/state"
     with cluster(tmp_path, names=NAMES, options=options, programs=PROGRAMS) as hosts:
         hosts.start()
@@ -65,7 +65,7 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
 
 
 @pytest.fixture
-def followers(hosts: Cluster, tmp_path: Path) -> Iterator[Followers]:
+def followers(hosts: LiveCluster, tmp_path: Path) -> Iterator[Followers]:
     """One client for each agent, in alternating languages."""
     languages = itertools.cycle(commands_of_all().items())
     made = []
@@ -82,14 +82,14 @@ def followers(hosts: Cluster, tmp_path: Path) -> Iterator[Followers]:
         followers.kill()
 
 
-def happened(hosts: Cluster, name: str) -> list[tuple[str, str]]:
+def happened(hosts: LiveCluster, name: str) -> list[tuple[str, str]]:
     """Return process and state of every event of the programs of a host, by its supervisord."""
     lines = (hosts.by_name[name].directory / "events").read_text().splitlines()
     events = (line.split() for line in lines)
     return [(f"{group}:{process}", state) for group, process, state in events if group == "flip"]
 
 
-def wrong(hosts: Cluster, received: FollowerLog) -> list[str]:
+def wrong(hosts: LiveCluster, received: FollowerLog) -> list[str]:
     """Return the errors in the events that a client received, by host."""
     held: dict[str, list[tuple[int, str, str]]] = defaultdict(list)
     for (address, _, number), name, code in zip(
@@ -113,7 +113,7 @@ def wrong(hosts: Cluster, received: FollowerLog) -> list[str]:
     return faults
 
 
-def replace_agent(hosts: Cluster, name: str, is_killed: bool) -> None:
+def replace_agent(hosts: LiveCluster, name: str, is_killed: bool) -> None:
     """Kill or stop an agent, which is then replaced."""
     host = hosts.by_name[name]
     if is_killed:
@@ -124,7 +124,7 @@ def replace_agent(hosts: Cluster, name: str, is_killed: bool) -> None:
         supervisor.startProcess("supvisors", False)
 
 
-def is_still(hosts: Cluster) -> bool:
+def is_still(hosts: LiveCluster) -> bool:
     """Stop all programs. One that is between two runs continues, and the next call stops it."""
     for host in hosts.by_name.values():
         host.ctl("stop", "flip:*")
@@ -135,7 +135,7 @@ def is_still(hosts: Cluster) -> bool:
 @pytest.mark.timeout(ROUNDS * 200)
 @pytest.mark.long("soak")
 def test_clients_receive_or_report_as_missed_every_event_across_agent_restarts(
-    hosts: Cluster, followers: Followers
+    hosts: LiveCluster, followers: Followers
 ) -> None:
     for host in hosts.by_name.values():
         host.ctl("start", "flip:*")

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.client.followers import Followers
 from tests.support.client.languages import Make, make
-from tests.support.live.cluster import QUICK, Cluster, cluster
+from tests.support.live.cluster import QUICK, LiveCluster, cluster
 
 __all__ = ["make"]
 
@@ -28,7 +28,7 @@ RESTARTS: Final = 5
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Cluster]:
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
     options = f"{QUICK}\nstate_dir = %(here)s/state"
     with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=PROGRAMS) as hosts:
         hosts.start()
@@ -48,7 +48,7 @@ def wait_for_marks(followers: Followers, count: int) -> None:
 
 
 def test_clients_report_a_frozen_agent_and_resume_on_another_host(
-    hosts: Cluster, make: Make
+    hosts: LiveCluster, make: Make
 ) -> None:
     alpha = hosts.by_name["alpha"]
     beta = hosts.by_name["beta"]

@@ -10,7 +10,7 @@ from typing import Final
 import pytest
 
 from tests.support.cli.harness import check_one_line, run
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import RUN_FOREVER, managed, programs, wait_copies
 
@@ -49,7 +49,7 @@ PROGRAMS: Final = programs(
 
 
 @pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     directory = tmp_path_factory.mktemp("habits")
     with managed(directory, RULES, written=PROGRAMS, names=("alpha", "beta")) as hosts:
         hosts.start()
@@ -57,23 +57,23 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield hosts
 
 
-def output(hosts: Cluster, line: str) -> str:
+def output(hosts: LiveCluster, line: str) -> str:
     """Run a command on alpha, check that it succeeds, and return its output."""
     done = run("-c", hosts.by_name["alpha"].conf, *line.split())
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
-def pids(hosts: Cluster, name: str) -> list[int]:
+def pids(hosts: LiveCluster, name: str) -> list[int]:
     return [host.info(name)["pid"] for host in hosts.by_name.values()]
 
 
-def wait_shown(hosts: Cluster, name: str, state: str) -> None:
+def wait_shown(hosts: LiveCluster, name: str, state: str) -> None:
     info = hosts.by_name["alpha"].rpc().supvisors.get_process_info
     wait_for(lambda: info(name)[0]["statename"] == state, hosts.logs)
 
 
-def test_status_shows_supervisors_own_pid_and_start_time(hosts: Cluster) -> None:
+def test_status_shows_supervisors_own_pid_and_start_time(hosts: LiveCluster) -> None:
     info = hosts.by_name["beta"].info("shop:db")
     (copy,) = json.loads(output(hosts, "status --json"))["copies"]["shop:db"]["hosts"]
     assert copy["started_ms"] / 1000 == pytest.approx(info["start"] + 0.5, abs=2)
@@ -82,25 +82,29 @@ def test_status_shows_supervisors_own_pid_and_start_time(hosts: Cluster) -> None
     assert len(re.findall(r"^shop:web +RUNNING +2/2 ", shown, re.M)) == 2
 
 
-def test_restart_by_plain_name_restarts_every_copy_of_an_unmanaged_program(hosts: Cluster) -> None:
+def test_restart_by_plain_name_restarts_every_copy_of_an_unmanaged_program(
+    hosts: LiveCluster,
+) -> None:
     before = pids(hosts, "ntp")
     assert output(hosts, "restart ntp").endswith("ntp is restarted\n")
     assert not {0, *before} & set(pids(hosts, "ntp"))
 
 
-def test_restart_of_a_stopped_unmanaged_program_names_the_hosts_left_out(hosts: Cluster) -> None:
+def test_restart_of_a_stopped_unmanaged_program_names_the_hosts_left_out(
+    hosts: LiveCluster,
+) -> None:
     output(hosts, "stop ntp")
     done = run("restart", "ntp", "-c", hosts.by_name["alpha"].conf)
     assert done.returncode == 0
     assert "ntp is not running on beta" in done.stderr
 
 
-def test_restart_by_plain_name_never_ignores_a_stop_order(hosts: Cluster) -> None:
+def test_restart_by_plain_name_never_ignores_a_stop_order(hosts: LiveCluster) -> None:
     done = run("restart", "pair", "-c", hosts.by_name["alpha"].conf)
     check_one_line(done, 1, "stop order", "'supvisors stop pair'", "'pair:*'")
 
 
-def test_repeated_start_and_stop_succeed_and_change_nothing(hosts: Cluster) -> None:
+def test_repeated_start_and_stop_succeed_and_change_nothing(hosts: LiveCluster) -> None:
     assert output(hosts, "start nginx").endswith("nginx is started\n")
     running = pids(hosts, "nginx")
     assert output(hosts, "start nginx") == "nginx is already running on alpha\n"
@@ -113,7 +117,7 @@ def test_repeated_start_and_stop_succeed_and_change_nothing(hosts: Cluster) -> N
     assert output(hosts, "stop nginx") == "nginx is already stopped\n"
 
 
-def test_start_fails_if_a_process_that_was_starting_does_not_come_up(hosts: Cluster) -> None:
+def test_start_fails_if_a_process_that_was_starting_does_not_come_up(hosts: LiveCluster) -> None:
     hosts.by_name["beta"].rpc().supervisor.startProcess("odd:broken", False)
     wait_shown(hosts, "odd:broken", "STARTING")
     done = run("start", "odd:broken", "-c", hosts.by_name["alpha"].conf)
@@ -121,7 +125,7 @@ def test_start_fails_if_a_process_that_was_starting_does_not_come_up(hosts: Clus
     assert "FATAL" in done.stderr
 
 
-def test_stop_waits_for_a_process_that_is_already_stopping(hosts: Cluster) -> None:
+def test_stop_waits_for_a_process_that_is_already_stopping(hosts: LiveCluster) -> None:
     beta = hosts.by_name["beta"]
     beta.rpc().supervisor.startProcess("odd:stubborn")
     beta.wait_output("odd:stubborn", "ready")
@@ -140,11 +144,13 @@ def test_stop_waits_for_a_process_that_is_already_stopping(hosts: Cluster) -> No
         ("what-if restart ntp", ["ntp:ntp"]),
     ],
 )
-def test_a_group_name_selects_its_processes(hosts: Cluster, line: str, names: list[str]) -> None:
+def test_a_group_name_selects_its_processes(
+    hosts: LiveCluster, line: str, names: list[str]
+) -> None:
     assert sorted(set(re.findall(r"\b(?:shop|ntp):\w+", output(hosts, line)))) == names
 
 
-def test_tail_counts_lines_beyond_the_default_size(hosts: Cluster) -> None:
+def test_tail_counts_lines_beyond_the_default_size(hosts: LiveCluster) -> None:
     hosts.by_name["alpha"].wait_output("shop:web", "2000")
     assert output(hosts, "tail -n 1000 shop:web").split() == list(map(str, range(1001, 2001)))
 
@@ -159,6 +165,6 @@ def test_tail_counts_lines_beyond_the_default_size(hosts: Cluster) -> None:
         ("drain bta", "beta"),
     ],
 )
-def test_a_typo_suggests_the_closest_name(hosts: Cluster, line: str, suggestion: str) -> None:
+def test_a_typo_suggests_the_closest_name(hosts: LiveCluster, line: str, suggestion: str) -> None:
     done = run(*line.split(), "-c", hosts.by_name["alpha"].conf)
     check_one_line(done, 1, f"Did you mean '{suggestion}'?")

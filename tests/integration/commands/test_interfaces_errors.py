@@ -8,7 +8,7 @@ from typing import Final
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.interfaces import (
     Call,
     Interface,
@@ -27,7 +27,7 @@ NOBODY = "no:body"
 
 
 @pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     """Three hosts; beta is asked, and alpha is the master.
 
     `IDLE` is held down already, so that a stop of it has nothing to do.
@@ -88,7 +88,7 @@ REFUSED: Final = [
 @pytest.mark.parametrize("interface", Interface)
 @pytest.mark.parametrize(("call", "why"), REFUSED, ids=[str(call) for call, _ in REFUSED])
 def test_invalid_command_fails_with_a_reason_and_changes_nothing(
-    hosts: Cluster, interface: Interface, call: Call, why: str
+    hosts: LiveCluster, interface: Interface, call: Call, why: str
 ) -> None:
     begin = now()
     outcome = through(interface, hosts.by_name["beta"], call)
@@ -112,7 +112,7 @@ NOTHING_TO_DO: Final = [
 
 @pytest.mark.parametrize(("call", "why"), NOTHING_TO_DO, ids=[str(c) for c, _ in NOTHING_TO_DO])
 def test_redundant_start_or_stop_faults_in_xml_rpc_but_succeeds_in_the_cli(
-    hosts: Cluster, call: Call, why: str
+    hosts: LiveCluster, call: Call, why: str
 ) -> None:
     begin = now()
     fault = through(Interface.XML_RPC, hosts.by_name["beta"], call)

@@ -15,7 +15,7 @@ from supvisors.api.roles import Role
 from supvisors.client.commands import CommandFailed, Commands
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, programs, wait_copies, wait_stages
 from tests.support.ports import free_port
@@ -62,7 +62,7 @@ PROGRAMS: Final = programs(
 class Star:
     """The director `hub` and the console `desk`, with the ports and a token for `desk`."""
 
-    hosts: Cluster
+    hosts: LiveCluster
     supervisord_url: str
     http_url: str
     token: str

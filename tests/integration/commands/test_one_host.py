@@ -12,7 +12,7 @@ import pytest
 from supvisors.client.commands import Commands
 from tests.support.cli.harness import run
 from tests.support.cli.top.harness import terminal
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import PLAIN, copies, managed, pid_of, programs, wait_copies
 from tests.support.web.harness import HTTP_PROGRAM, Host
@@ -46,7 +46,7 @@ Send = Callable[[str, str, str], None]
 
 
 @pytest.fixture(scope="module")
-def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Host]]:
+def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[LiveCluster, Host]]:
     with managed(tmp_path_factory.mktemp("one"), RULES, OPTIONS, PROGRAMS) as hosts:
         beta = Host(hosts.by_name["beta"])
         hosts.write("beta", hosts.names, f"{hosts.options}\nhttp_port = {beta.port}")
@@ -58,20 +58,20 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster,
 
 
 @pytest.fixture
-def hosts(started: tuple[Cluster, Host]) -> Cluster:
+def hosts(started: tuple[LiveCluster, Host]) -> LiveCluster:
     return started[0]
 
 
 @pytest.fixture
-def beta(started: tuple[Cluster, Host]) -> Host:
+def beta(started: tuple[LiveCluster, Host]) -> Host:
     return started[1]
 
 
-def pids(hosts: Cluster, name: str) -> list[int]:
+def pids(hosts: LiveCluster, name: str) -> list[int]:
     return [pid_of(hosts, name, host) for host in hosts.names]
 
 
-def check_every_action(hosts: Cluster, send: Send) -> None:
+def check_every_action(hosts: LiveCluster, send: Send) -> None:
     """Use each action once, and leave `shop:db` on alpha and `shop:web` on every host."""
     *others, pid = pids(hosts, WEB)
     send("restart", WEB, "gamma")
@@ -91,14 +91,14 @@ def check_every_action(hosts: Cluster, send: Send) -> None:
     assert pids(hosts, DB) == [kept, 0, 0]
 
 
-def test_per_host_actions_work_through_xml_rpc(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_xml_rpc(hosts: LiveCluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         assert getattr(beta.supervisord.rpc().supvisors, METHODS[action])(name, host) is True
 
     check_every_action(hosts, send)
 
 
-def test_per_host_actions_work_through_the_command_line(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_the_command_line(hosts: LiveCluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         words = {"move": ["move", name, host], "keep": ["conciliate", "--keep", host, name]}
         arguments = words.get(action, [action, name, "--address", host])
@@ -124,7 +124,7 @@ def test_per_host_actions_work_through_the_command_line(hosts: Cluster, beta: Ho
     ],
 )
 def test_redundant_or_invalid_per_host_command_changes_nothing(
-    hosts: Cluster, beta: Host, words: str, status: int, text: str
+    hosts: LiveCluster, beta: Host, words: str, status: int, text: str
 ) -> None:
     before = pids(hosts, DB)
     done = run(*words.split(), "-c", beta.supervisord.conf)
@@ -133,7 +133,7 @@ def test_redundant_or_invalid_per_host_command_changes_nothing(
     assert pids(hosts, DB) == before
 
 
-def test_per_host_actions_work_through_supervisorctl(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_supervisorctl(hosts: LiveCluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         command = f"s{action}" if action in ("move", "keep") else f"s{action}_on_host"
         done = beta.supervisord.run_ctl(command, name, host)
@@ -142,7 +142,7 @@ def test_per_host_actions_work_through_supervisorctl(hosts: Cluster, beta: Host)
     check_every_action(hosts, send)
 
 
-def test_per_host_actions_work_through_rest(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_rest(hosts: LiveCluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         if action in ("move", "keep"):
             answer = beta.alice.post(f"processes/{name}/{action}", {"address": host})
@@ -153,7 +153,7 @@ def test_per_host_actions_work_through_rest(hosts: Cluster, beta: Host) -> None:
     check_every_action(hosts, send)
 
 
-def test_per_host_actions_work_through_the_python_client(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_the_python_client(hosts: LiveCluster, beta: Host) -> None:
     async def call(action: str, name: str, host: str) -> None:
         async with Commands(beta.alice.url, token=beta.alice.token) as client:
             if action == "move":
@@ -165,7 +165,7 @@ def test_per_host_actions_work_through_the_python_client(hosts: Cluster, beta: H
 
 
 @pytest.mark.needs("tmux")
-def test_per_host_actions_work_through_top(hosts: Cluster, beta: Host) -> None:
+def test_per_host_actions_work_through_top(hosts: LiveCluster, beta: Host) -> None:
     #: The key, the choices to skip, and the hosts that the row must show first.
     keys = {
         "restart": ("rk", r"alpha \+2"),
@@ -194,7 +194,7 @@ def test_per_host_actions_work_through_top(hosts: Cluster, beta: Host) -> None:
 
 @pytest.mark.parametrize("name", [WEB, f"{PLAIN}:{PLAIN}"])
 def test_extra_arguments_apply_to_the_named_host_alone(
-    hosts: Cluster, beta: Host, name: str
+    hosts: LiveCluster, beta: Host, name: str
 ) -> None:
     def arguments(host: str) -> list[str]:
         hosts.by_name[host].wait_executed()
@@ -207,7 +207,7 @@ def test_extra_arguments_apply_to_the_named_host_alone(
 
 
 def test_restart_on_host_restarts_a_duplicate_or_http_server_only_on_the_named_host(
-    hosts: Cluster, beta: Host
+    hosts: LiveCluster, beta: Host
 ) -> None:
     rpc = beta.supervisord.rpc().supvisors
     hosts.by_name["gamma"].rpc().supervisor.startProcess(DB)
@@ -223,7 +223,7 @@ def test_restart_on_host_restarts_a_duplicate_or_http_server_only_on_the_named_h
     wait_for(lambda: beta.pid() not in (0, pid), hosts.logs)
 
 
-def test_stop_on_a_lost_host_is_not_reported_as_done(hosts: Cluster, beta: Host) -> None:
+def test_stop_on_a_lost_host_is_not_reported_as_done(hosts: LiveCluster, beta: Host) -> None:
     begin = now()
     hosts.kill_host("gamma")
     hosts.wait_address("gamma", "SILENT", "alpha", "beta", since=begin)

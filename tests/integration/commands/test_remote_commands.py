@@ -7,7 +7,7 @@ from xmlrpc.client import Fault, ServerProxy
 
 import pytest
 
-from tests.support.live.cluster import Cluster, cluster
+from tests.support.live.cluster import LiveCluster, cluster
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.ports import free_port
 
@@ -53,7 +53,7 @@ def test_inet_http_server_without_a_password_rejects_cluster_commands(
         host.rpc().supvisors.fence("nobody")
 
 
-def running_on(hosts: Cluster, name: str) -> list[str]:
+def running_on(hosts: LiveCluster, name: str) -> list[str]:
     (found,) = (p for p in hosts.shows("alpha")["processes"] if p["process_name"] == name)
     return list(found["addresses"])
 

@@ -9,7 +9,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import QUICK, Cluster, now
+from tests.support.live.cluster import QUICK, LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import (
     PLAIN,
@@ -54,18 +54,18 @@ DOUBLED = "stopped:doubled"
 COMPANION = "stopped:companion"
 
 
-def start_plainly(hosts: Cluster, namespec: str, *names: str) -> None:
+def start_plainly(hosts: LiveCluster, namespec: str, *names: str) -> None:
     """Start a process by Supervisor's own command, one host after the other."""
     for name in names:
         assert hosts.by_name[name].rpc().supervisor.startProcess(namespec)
 
 
-def states(hosts: Cluster, since: float) -> list[list[str]]:
+def states(hosts: LiveCluster, since: float) -> list[list[str]]:
     """Return the Supvisors states that the client of each host received."""
     return [hosts.supvisors_states(name, since) for name in hosts.names]
 
 
-def wait_states(hosts: Cluster, since: float, *expected: str) -> None:
+def wait_states(hosts: LiveCluster, since: float, *expected: str) -> None:
     """Wait until the clients of all hosts have received exactly these Supvisors states."""
     wait_for(
         lambda: states(hosts, since) == [[*expected]] * len(hosts.names),
@@ -73,7 +73,7 @@ def wait_states(hosts: Cluster, since: float, *expected: str) -> None:
     )
 
 
-def doubled(hosts: Cluster, namespec: str, *names: str) -> float:
+def doubled(hosts: LiveCluster, namespec: str, *names: str) -> float:
     """Start duplicates of a process on these hosts, and return the time before the first start."""
     begin = now()
     start_plainly(hosts, namespec, *names)
@@ -85,7 +85,7 @@ def doubled(hosts: Cluster, namespec: str, *names: str) -> float:
 
 
 def conciliated(
-    hosts: Cluster, strategy: str, namespec: str, begin: float, left: Sequence[str]
+    hosts: LiveCluster, strategy: str, namespec: str, begin: float, left: Sequence[str]
 ) -> None:
     """Resolve the conflict with a strategy, and wait until the cluster is in OPERATION."""
     assert hosts.by_name["beta"].rpc().supvisors.conciliate(strategy) is True
@@ -112,7 +112,7 @@ def test_operator_resolves_conflicts_with_each_strategy(tmp_path: Path) -> None:
         assert not {"ntp:ntp", "app:mate"} & set(received)
 
 
-def user_waits(hosts: Cluster) -> None:
+def user_waits(hosts: LiveCluster) -> None:
     """Check that USER blocks only the duplicated process, then SENICIDE and INFANTICIDE."""
     begin = doubled(hosts, SINGLE, "gamma")
     with pytest.raises(Fault, match="USER"):
@@ -130,7 +130,7 @@ def user_waits(hosts: Cluster) -> None:
     assert pid_of(hosts, SINGLE, "gamma") == oldest
 
 
-def stop_and_restart(hosts: Cluster) -> None:
+def stop_and_restart(hosts: LiveCluster) -> None:
     old = pid_of(hosts, SINGLE, "gamma")
     begin = doubled(hosts, SINGLE, "beta")
     conciliated(hosts, "RESTART", SINGLE, begin, ["gamma"])  # its previous host
@@ -140,7 +140,7 @@ def stop_and_restart(hosts: Cluster) -> None:
     conciliated(hosts, "STOP", SINGLE, begin, [])
 
 
-def running_failure(hosts: Cluster) -> None:
+def running_failure(hosts: LiveCluster) -> None:
     """Check that all copies stop, and that the process's STOP_APPLICATION then applies."""
     start_plainly(hosts, COMPANION, "beta")
     start_plainly(hosts, DOUBLED, "beta")

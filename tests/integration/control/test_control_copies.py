@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import (
     PLAIN,
@@ -54,7 +54,7 @@ def test_instances_each_keeps_one_copy_per_host_through_changes(tmp_path: Path) 
             hosts.wait_consistent()
 
 
-def two_hosts_come_back(hosts: Cluster) -> None:
+def two_hosts_come_back(hosts: LiveCluster) -> None:
     """Restart a host whose copy was stopped manually, and a host that is drained."""
     rpc = hosts.by_name["alpha"].rpc().supvisors
     with pytest.raises(Fault, match="e:e stays on gamma"):
@@ -76,7 +76,7 @@ def two_hosts_come_back(hosts: Cluster) -> None:
         rpc.start_application("CONFIG", "e", True)
 
 
-def the_group_of_one_host_is_updated(hosts: Cluster) -> None:
+def the_group_of_one_host_is_updated(hosts: LiveCluster) -> None:
     """Its copy starts again, and the others run on."""
     before = {host: pid_of(hosts, "e:e", host) for host in hosts.names}
     hosts.programs = programs({"e": ("e",)}, lines={"e": "stopwaitsecs = 9"})
@@ -87,7 +87,7 @@ def the_group_of_one_host_is_updated(hosts: Cluster) -> None:
     assert [host for host in hosts.names if before[host] != after[host]] == ["beta"]
 
 
-def other_rules_want_one_copy(hosts: Cluster) -> None:
+def other_rules_want_one_copy(hosts: LiveCluster) -> None:
     """Check that rules with one instance cause a conflict, and that the old rules undo it."""
     rpc = hosts.by_name["gamma"].rpc().supvisors
     file = hosts.directory / "rules.xml"
@@ -102,7 +102,7 @@ def other_rules_want_one_copy(hosts: Cluster) -> None:
     wait_copies(hosts, "e:e", hosts.names)
 
 
-def copies_restart(hosts: Cluster, name: str) -> None:
+def copies_restart(hosts: LiveCluster, name: str) -> None:
     """Check that a restart replaces every copy, and a rolling restart one at a time."""
     rpc = hosts.by_name["beta"].rpc().supvisors
     before = [pid_of(hosts, name, host) for host in hosts.names]

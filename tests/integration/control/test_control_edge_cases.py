@@ -13,7 +13,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now, pause
+from tests.support.live.cluster import LiveCluster, now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import crash, managed, pid_of, programs, wait_changes, wait_copies
 
@@ -52,7 +52,7 @@ def shop(db: str = "") -> str:
     return programs({"shop": ("loader", "db", "web")}, {"web": "%(here)s/web"}, lines)
 
 
-def runs(hosts: Cluster, namespec: str, where: Sequence[str], *asked: str) -> None:
+def runs(hosts: LiveCluster, namespec: str, where: Sequence[str], *asked: str) -> None:
     """Wait until a process runs on these hosts, no plan is left, and every status is correct."""
     wait_copies(hosts, namespec, where, *asked)
     wait_for(lambda: not any(hosts.status(n)["plans"] for n in asked or hosts.names), hosts.logs)
@@ -73,7 +73,7 @@ def test_commands_handle_broken_disabled_lost_and_moved_programs(tmp_path: Path)
         an_update_restarts_a_program_that_ran_elsewhere(hosts)
 
 
-def a_failed_start_tries_the_next_host(hosts: Cluster) -> None:
+def a_failed_start_tries_the_next_host(hosts: LiveCluster) -> None:
     runs(hosts, "shop:web", ["beta"])
     runs(hosts, "shop:db", ["gamma"])
     why = str(hosts.by_name["gamma"].rpc().supvisors.why("shop:web"))
@@ -81,7 +81,7 @@ def a_failed_start_tries_the_next_host(hosts: Cluster) -> None:
     assert "is not executable" in why
 
 
-def a_disabled_program_runs_on(hosts: Cluster) -> None:
+def a_disabled_program_runs_on(hosts: LiveCluster) -> None:
     rpc = hosts.by_name["alpha"].rpc().supvisors
     pid = pid_of(hosts, "shop:db", "gamma")
     rpc.disable("shop:db")
@@ -99,7 +99,7 @@ def a_disabled_program_runs_on(hosts: Cluster) -> None:
     rpc.enable("shop:db")
 
 
-def a_disabled_loader_holds_back_a_start(hosts: Cluster) -> None:
+def a_disabled_loader_holds_back_a_start(hosts: LiveCluster) -> None:
     rpc = hosts.by_name["alpha"].rpc().supvisors
     with pytest.raises(Fault, match="shop is already running"):
         rpc.start_application("CONFIG", "shop", True)
@@ -114,7 +114,7 @@ def a_disabled_loader_holds_back_a_start(hosts: Cluster) -> None:
     runs(hosts, "shop:web", ["beta"])
 
 
-def a_lost_program_is_held_down(hosts: Cluster) -> None:
+def a_lost_program_is_held_down(hosts: LiveCluster) -> None:
     rpc = hosts.by_name["alpha"].rpc().supvisors
     hosts.kill_host("gamma")
     wait_copies(hosts, "shop:db", [], "alpha", "beta")
@@ -125,7 +125,7 @@ def a_lost_program_is_held_down(hosts: Cluster) -> None:
     runs(hosts, "shop:db", ["gamma"])
 
 
-def an_update_restarts_a_program_that_ran_elsewhere(hosts: Cluster) -> None:
+def an_update_restarts_a_program_that_ran_elsewhere(hosts: LiveCluster) -> None:
     beta = hosts.by_name["beta"]
     assert beta.rpc().supvisors.stop_process("shop:db", True) is True
     assert beta.rpc().supvisors.start_args("shop:db", "", True) is True
@@ -149,7 +149,7 @@ def test_instances_each_handles_added_replaced_and_fenced_hosts(tmp_path: Path) 
         a_stop_at_a_fenced_host_concerns_that_host(hosts)
 
 
-def a_host_is_added(hosts: Cluster) -> None:
+def a_host_is_added(hosts: LiveCluster) -> None:
     hosts.by_name["gamma"].launch()
     for name in hosts.others("gamma"):
         hosts.write(name, hosts.names)
@@ -159,14 +159,14 @@ def a_host_is_added(hosts: Cluster) -> None:
     runs(hosts, "e:e", hosts.names)
 
 
-def a_host_is_replaced(hosts: Cluster) -> None:
+def a_host_is_replaced(hosts: LiveCluster) -> None:
     hosts.kill_host("gamma")
     shutil.rmtree(hosts.by_name["gamma"].directory / "state")
     hosts.start("gamma")
     runs(hosts, "e:e", hosts.names)
 
 
-def a_stop_at_a_fenced_host_concerns_that_host(hosts: Cluster) -> None:
+def a_stop_at_a_fenced_host_concerns_that_host(hosts: LiveCluster) -> None:
     rpc, gamma = (hosts.by_name[name].rpc().supvisors for name in ("alpha", "gamma"))
     rpc.fence("gamma")
     wait_for(

@@ -13,7 +13,7 @@ import pytest
 
 from supvisors.domain.model import ProcessState
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import (
     Change,
@@ -92,17 +92,17 @@ def test_each_failure_strategy_applies_to_failed_starts_crashes_and_host_loss(
         loss(hosts)
 
 
-def victim_pid(hosts: Cluster, name: str, host: str) -> int:
+def victim_pid(hosts: LiveCluster, name: str, host: str) -> int:
     return pid_of(hosts, f"{name}:{name}_victim", host)
 
 
-def application(hosts: Cluster, observer: str, name: str) -> tuple[str, bool]:
+def application(hosts: LiveCluster, observer: str, name: str) -> tuple[str, bool]:
     """Return state and major failure of an application."""
     info: dict[str, Any] = hosts.by_name[observer].rpc().supvisors.get_application_info(name)
     return info["statename"], info["major_failure"]
 
 
-def starting_failures(hosts: Cluster) -> None:
+def starting_failures(hosts: LiveCluster) -> None:
     hosts.wait_consistent()
     received = changes(hosts, "alpha")
 
@@ -124,7 +124,7 @@ def starting_failures(hosts: Cluster) -> None:
         assert application(hosts, observer, "goes_on") == ("RUNNING", True)
 
 
-def crashes(hosts: Cluster, pids: Mapping[str, tuple[int, int]]) -> None:
+def crashes(hosts: LiveCluster, pids: Mapping[str, tuple[int, int]]) -> None:
     begin = now()
     for name in RUNNING:
         crash(hosts, f"{name}:{name}_victim", "gamma")
@@ -148,7 +148,7 @@ def crashes(hosts: Cluster, pids: Mapping[str, tuple[int, int]]) -> None:
     assert "signal 9" in str(why), why
 
 
-def settled(hosts: Cluster, name: str, host: str, since: float) -> None:
+def settled(hosts: LiveCluster, name: str, host: str, since: float) -> None:
     """Wait until the victim of an application is running again on a host."""
     running = (f"{name}:{name}_victim", host, "RUNNING")
     wait_for(lambda: running in changes(hosts, "alpha", since), hosts.logs)
@@ -169,7 +169,7 @@ def check_restarted(received: list[Change], host: str) -> None:
     assert positions == sorted(positions), own
 
 
-def loss(hosts: Cluster) -> None:
+def loss(hosts: LiveCluster) -> None:
     mates = {name: pid_of(hosts, f"{name}:{name}_mate", "alpha") for name in RUNNING}
     begin = now()
     hosts.kill_host("gamma")
@@ -188,14 +188,14 @@ def loss(hosts: Cluster) -> None:
     returns(hosts)
 
 
-def wait_stopped(hosts: Cluster, observer: str, name: str, since: float) -> None:
+def wait_stopped(hosts: LiveCluster, observer: str, name: str, since: float) -> None:
     """Wait until the latest state of an application that a client received is STOPPED."""
     wait_for(
         lambda: application_states(hosts, observer, name, since)[-1:] == ["STOPPED"], hosts.logs
     )
 
 
-def check_loss_is_explained(hosts: Cluster, observer: str, name: str) -> None:
+def check_loss_is_explained(hosts: LiveCluster, observer: str, name: str) -> None:
     """Check that `why`, the process facts and the history report the loss, and its time."""
     rpc = hosts.by_name[observer].rpc().supvisors
     last = rpc.why(name)["transitions"][-1]
@@ -211,7 +211,7 @@ def check_loss_is_explained(hosts: Cluster, observer: str, name: str) -> None:
     assert "gamma: is lost; it was running " in done.stdout
 
 
-def returns(hosts: Cluster) -> None:
+def returns(hosts: LiveCluster) -> None:
     """Restart gamma. Programs that stayed down start again, and moved programs stay moved."""
     back = now()
     hosts.start("gamma")
@@ -224,7 +224,7 @@ def returns(hosts: Cluster) -> None:
     wait_copies(hosts, "again:again_victim", ["beta"])
 
 
-def settled_elsewhere(hosts: Cluster, name: str, since: float) -> None:
+def settled_elsewhere(hosts: LiveCluster, name: str, since: float) -> None:
     """Wait until a lost process runs on beta; print how long that took."""
     silent = hosts.wait_address("gamma", "SILENT", since=since)
 

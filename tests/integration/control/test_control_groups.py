@@ -7,7 +7,7 @@ from typing import Final
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, programs, wait_changes, wait_copies
 
@@ -45,7 +45,7 @@ def test_update_and_reload_restart_programs_unless_stopped_manually(tmp_path: Pa
             hosts.wait_consistent()
 
 
-def updated(hosts: Cluster) -> None:
+def updated(hosts: LiveCluster) -> None:
     """The whole application starts again, in order; the one beside it runs on."""
     begin = now()
     pid = hosts.by_name["beta"].info("office:mail")["pid"]
@@ -55,14 +55,14 @@ def updated(hosts: Cluster) -> None:
     assert hosts.by_name["beta"].info("office:mail")["pid"] == pid
 
 
-def reloaded(hosts: Cluster) -> None:
+def reloaded(hosts: LiveCluster) -> None:
     begin = now()
     hosts.by_name["beta"].ctl("reload")
     starts_as_a_whole(hosts, begin)
     wait_copies(hosts, "office:mail", ["beta"])
 
 
-def starts_as_a_whole(hosts: Cluster, begin: float) -> None:
+def starts_as_a_whole(hosts: LiveCluster, begin: float) -> None:
     done = ("shop:loader", "beta", "EXITED")
     runs = ("shop:db", "beta", "RUNNING")
     received = wait_changes(hosts, "alpha", begin, [done, runs])
@@ -71,12 +71,12 @@ def starts_as_a_whole(hosts: Cluster, begin: float) -> None:
     wait_for(lambda: not any(failures(hosts)), lambda: f"{failures(hosts)}\n{hosts.logs()}")
 
 
-def failures(hosts: Cluster) -> list[bool]:
+def failures(hosts: LiveCluster) -> list[bool]:
     applications = [a for name in hosts.names for a in hosts.status(name)["applications"]]
     return [a["major_failure"] or a["minor_failure"] for a in applications]
 
 
-def stopped_and_removed(hosts: Cluster) -> None:
+def stopped_and_removed(hosts: LiveCluster) -> None:
     """Check that a manual stop survives the removal of its group, unlike a stop by an update."""
     beta = hosts.by_name["beta"]
     assert "shop:db: stopped" in beta.ctl("stop", "shop:*")
@@ -92,6 +92,6 @@ def stopped_and_removed(hosts: Cluster) -> None:
     wait_copies(hosts, "shop:db", ["beta"])
 
 
-def write(hosts: Cluster, written: str) -> None:
+def write(hosts: LiveCluster, written: str) -> None:
     hosts.programs = written
     hosts.write("beta", hosts.names)

@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import (
     changes,
@@ -71,7 +71,7 @@ def test_stops_and_disables_survive_master_change_and_full_restart(tmp_path: Pat
         lifted(hosts)
 
 
-def stop_and_disable(hosts: Cluster) -> None:
+def stop_and_disable(hosts: LiveCluster) -> None:
     """Stop programs through Supvisors and through supervisorctl, and disable two."""
     rpc = hosts.by_name["gamma"].rpc().supvisors
     assert rpc.stop_process("app:ours", True) is True
@@ -87,7 +87,7 @@ def stop_and_disable(hosts: Cluster) -> None:
         wait_copies(hosts, name, [])
 
 
-def check_held(hosts: Cluster, since: float, *names: str) -> None:
+def check_held(hosts: LiveCluster, since: float, *names: str) -> None:
     """Assert that no program of `HELD` is running, or has started since a time."""
     for name in HELD:
         assert copies(hosts, name, *names) == []
@@ -99,7 +99,7 @@ def check_held(hosts: Cluster, since: float, *names: str) -> None:
             assert not started & set(HELD), observer
 
 
-def the_master_is_lost(hosts: Cluster) -> None:
+def the_master_is_lost(hosts: LiveCluster) -> None:
     begin = now()
     assert hosts.status("beta")["master"] == "alpha"
     hosts.kill_host("alpha")
@@ -114,7 +114,7 @@ def the_master_is_lost(hosts: Cluster) -> None:
         assert received <= {"app:moves", "supvisors:supvisors"}, observer
 
 
-def everything_starts_again(hosts: Cluster) -> None:
+def everything_starts_again(hosts: LiveCluster) -> None:
     begin = now()
     hosts.start()
     hosts.wait_consistent()
@@ -123,7 +123,7 @@ def everything_starts_again(hosts: Cluster) -> None:
     wait_changes(hosts, "alpha", begin, [("app:loader", "beta", "EXITED")])  # it runs again
 
 
-def lifted(hosts: Cluster) -> None:
+def lifted(hosts: LiveCluster) -> None:
     """Check that a start clears a manual stop, and that only `enable` clears a disable."""
     rpc = hosts.by_name["gamma"].rpc().supvisors
     assert rpc.start_application("CONFIG", "app", True) is True

@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.managed import (
     RUN_FOREVER,
     Change,
@@ -42,7 +42,7 @@ def test_drain_and_rolling_restart_handle_programs_in_batches(tmp_path: Path) ->
         restarted_until_one_fails(hosts)
 
 
-def drained(hosts: Cluster) -> None:
+def drained(hosts: LiveCluster) -> None:
     """Check that a drain moves programs one at a time, and reports those that cannot move."""
     wait_copies(hosts, "ingest:validator", ["gamma"])
     begin = now()
@@ -70,7 +70,7 @@ def drained(hosts: Cluster) -> None:
         rpc.drain("gamma", True)
 
 
-def undrained(hosts: Cluster) -> None:
+def undrained(hosts: LiveCluster) -> None:
     """Check that no process is placed on a drained host until it is undrained."""
     rpc = hosts.by_name["beta"].rpc().supvisors
     begin = now()
@@ -98,7 +98,7 @@ def down_at_once(received: list[Change]) -> int:
     return most
 
 
-def shop(hosts: Cluster) -> dict[str, tuple[str, int]]:
+def shop(hosts: LiveCluster) -> dict[str, tuple[str, int]]:
     """Return where each process of the shop runs, and its process id."""
     return {
         name: (where, pid_of(hosts, f"shop:{name}", where))
@@ -107,7 +107,7 @@ def shop(hosts: Cluster) -> dict[str, tuple[str, int]]:
     }
 
 
-def restarted(hosts: Cluster) -> None:
+def restarted(hosts: LiveCluster) -> None:
     before = shop(hosts)
     begin = now()
     assert hosts.by_name["gamma"].rpc().supvisors.rolling_restart("shop:*", 2, True) is True
@@ -120,7 +120,7 @@ def restarted(hosts: Cluster) -> None:
     assert down_at_once(wait_changes(hosts, "alpha", begin, ends)) == 2
 
 
-def restarted_until_one_fails(hosts: Cluster) -> None:
+def restarted_until_one_fails(hosts: LiveCluster) -> None:
     before = shop(hosts)
     begin = now()
     with pytest.raises(Fault, match=r"ABNORMAL_TERMINATION.*shop:mailer: it does not start on"):

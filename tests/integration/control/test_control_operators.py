@@ -10,7 +10,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import Change, changes, copies, managed, wait_copies
 
@@ -30,7 +30,7 @@ def test_concurrent_starts_run_one_copy_and_only_valid_rules_apply(tmp_path: Pat
         broken_rules(hosts, rules)
 
 
-def two_start_the_same(hosts: Cluster) -> None:
+def two_start_the_same(hosts: LiveCluster) -> None:
     barrier = Barrier(2)
     begin = now()
 
@@ -58,7 +58,7 @@ def two_start_the_same(hosts: Cluster) -> None:
     wait_copies(hosts, NAME, [])
 
 
-def loadings(hosts: Cluster) -> list[int]:
+def loadings(hosts: LiveCluster) -> list[int]:
     """Return the expected loading of the process in the rules of each agent."""
     return [
         hosts.by_name[name].rpc().supvisors.get_process_rules(NAME)[0]["expected_loading"]
@@ -66,7 +66,7 @@ def loadings(hosts: Cluster) -> list[int]:
     ]
 
 
-def changed_rules(hosts: Cluster, rules: Path) -> None:
+def changed_rules(hosts: LiveCluster, rules: Path) -> None:
     begin = now()
     assert loadings(hosts) == [0, 0, 0]
     changed = '<program name="replay"><expected_loading>7</expected_loading></program>'
@@ -81,7 +81,7 @@ def changed_rules(hosts: Cluster, rules: Path) -> None:
     wait_for(lambda: not hosts.status("alpha")["warnings"], lambda: str(hosts.status("alpha")))
 
 
-def broken_rules(hosts: Cluster, rules: Path) -> None:
+def broken_rules(hosts: LiveCluster, rules: Path) -> None:
     """Check that an invalid file is rejected as a whole, and the previous rules stay active."""
     text = rules.read_text()
     line = next(i for i, each in enumerate(text.splitlines(), 1) if 'name="replay"' in each)

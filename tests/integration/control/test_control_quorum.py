@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import EVERY_S, Cluster, now
+from tests.support.live.cluster import EVERY_S, LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, programs, wait_changes, wait_copies
 
@@ -55,7 +55,7 @@ def test_starts_wait_for_a_late_host_and_fail_without_a_quorum(tmp_path: Path) -
         comes_back(hosts)
 
 
-def comes_late(hosts: Cluster) -> None:
+def comes_late(hosts: LiveCluster) -> None:
     assert hosts.status("alpha")["supvisors"]["statename"] == "OPERATION"
     wait_copies(hosts, "app:base", ["alpha"], "alpha", "beta")
     wait_copies(hosts, "app:moves", ["beta"], "alpha", "beta")
@@ -64,7 +64,7 @@ def comes_late(hosts: Cluster) -> None:
     wait_copies_of_gamma_only(hosts)
 
 
-def wait_copies_of_gamma_only(hosts: Cluster) -> None:
+def wait_copies_of_gamma_only(hosts: LiveCluster) -> None:
     """Wait until all agents show that gamma's additional program runs on gamma."""
     wait_for(
         lambda: all(
@@ -81,7 +81,7 @@ def wait_copies_of_gamma_only(hosts: Cluster) -> None:
     )
 
 
-def quorum_is_lost(hosts: Cluster) -> None:
+def quorum_is_lost(hosts: LiveCluster) -> None:
     begin = now()
     hosts.kill_host("beta", "gamma")
     for name in ("beta", "gamma"):
@@ -98,7 +98,7 @@ def quorum_is_lost(hosts: Cluster) -> None:
     assert {name for name, _, _ in received} == {"app:idle"}  # nothing is repaired
 
 
-def comes_back(hosts: Cluster) -> None:
+def comes_back(hosts: LiveCluster) -> None:
     """Check that the lost programs start again once there is a quorum."""
     wait_copies(hosts, "app:moves", ["beta"], "alpha", "beta")
     wait_copies(hosts, "app:base", ["alpha"], "alpha", "beta")

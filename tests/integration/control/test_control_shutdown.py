@@ -11,7 +11,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import EVERY_S, Cluster, now
+from tests.support.live.cluster import EVERY_S, LiveCluster, now
 from tests.support.live.harness import LiveHost, alive, wait_for
 from tests.support.live.interfaces import Call, Interface, through
 from tests.support.live.managed import (
@@ -69,7 +69,7 @@ def test_cluster_restart_and_shutdown_follow_the_stop_sequence(tmp_path: Path) -
         assert not [name for name, pid in pids.items() if alive(pid)]
 
 
-def ended(hosts: Cluster, begin: float, state: str) -> None:
+def ended(hosts: LiveCluster, begin: float, state: str) -> None:
     """Wait until all clients have received SHUTDOWN, and check the order of states and stops."""
     for observer in hosts.names:
         wait_for(
@@ -82,14 +82,14 @@ def ended(hosts: Cluster, begin: float, state: str) -> None:
     local_is_last(hosts, "restart" if state == "RESTARTING" else "shutdown")
 
 
-def stop_of_the_rest(hosts: Cluster, received: list[tuple[str, str, str]]) -> int:
+def stop_of_the_rest(hosts: LiveCluster, received: list[tuple[str, str, str]]) -> int:
     """Return the index of the first stop of an unmanaged program, which supervisord does last."""
     return min(
         i for i, (name, _, state) in enumerate(received) if PLAIN in name and state == "STOPPING"
     )
 
 
-def local_is_last(hosts: Cluster, action: str) -> None:
+def local_is_last(hosts: LiveCluster, action: str) -> None:
     """Check that the master sends the command to every supervisord, and to its own last."""
     log = hosts.by_name["alpha"].agent_log
     wait_for(lambda: f"command sent address=alpha action={action} " in log(), log)
@@ -98,7 +98,7 @@ def local_is_last(hosts: Cluster, action: str) -> None:
     assert reported[-1] == "alpha"
 
 
-def restarted(hosts: Cluster, agents: dict[str, int]) -> bool:
+def restarted(hosts: LiveCluster, agents: dict[str, int]) -> bool:
     """Return whether every host has a new agent process."""
     return all(
         _asked(host.agent_pid) not in (0, agents[name]) for name, host in hosts.by_name.items()
@@ -112,7 +112,7 @@ def _asked(question: Callable[[], int]) -> int:
         return 0
 
 
-def back(hosts: Cluster, begin: float) -> None:
+def back(hosts: LiveCluster, begin: float) -> None:
     """Check that every automatically started program runs again, on any host."""
     hosts.wait_consistent()
     for names in STOPS:

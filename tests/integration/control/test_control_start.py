@@ -7,7 +7,7 @@ from typing import Final
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import (
     PLAIN,
@@ -51,7 +51,7 @@ def test_applications_start_stop_and_restart_in_the_order_of_the_rules(tmp_path:
         assert not [change for change in changes(hosts, master, begin) if PLAIN in change[0]]
 
 
-def started(hosts: Cluster, master: str) -> None:
+def started(hosts: LiveCluster, master: str) -> None:
     # The master's client receives the events in the order in which the master handles them.
     received = wait_stages(hosts, master, 0.0, STARTS, "STARTING", ("RUNNING", "EXITED"))
     loader = [state for name, _, state in received if name == "storage:loader"]
@@ -75,7 +75,7 @@ def started(hosts: Cluster, master: str) -> None:
             assert states in (["STOPPED", "STARTING", "RUNNING"], ["STARTING", "RUNNING"]), observer
 
 
-def stopped(hosts: Cluster, master: str) -> None:
+def stopped(hosts: LiveCluster, master: str) -> None:
     for name, stages in (("shop", SHOP_STOPS), ("ingest", INGEST_STOPS)):
         begin = now()
         assert hosts.by_name["gamma"].rpc().supvisors.stop_application(name, True) is True
@@ -86,12 +86,12 @@ def stopped(hosts: Cluster, master: str) -> None:
             assert states == ["STOPPING", "STOPPED"], f"{observer}: {states}\n{hosts.logs()}"
 
 
-def ended(hosts: Cluster, observer: str, application: str, since: float) -> str:
+def ended(hosts: LiveCluster, observer: str, application: str, since: float) -> str:
     """Return the latest state of an application that a client received."""
     return (application_states(hosts, observer, application, since) or [""])[-1]
 
 
-def restarted(hosts: Cluster, master: str) -> None:
+def restarted(hosts: LiveCluster, master: str) -> None:
     begin = now()
     rpc = hosts.by_name["beta"].rpc().supvisors
     assert rpc.start_application("LESS_LOADED", "ingest", True) is True

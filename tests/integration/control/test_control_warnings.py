@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import crash, managed, programs, wait_copies
 
@@ -21,7 +21,7 @@ RULES = """
 """
 
 
-def wait_warned(hosts: Cluster, *fragments: str, of: tuple[str, ...] = ()) -> None:
+def wait_warned(hosts: LiveCluster, *fragments: str, of: tuple[str, ...] = ()) -> None:
     """Wait until these hosts, or all, have one warning for each text and no other warning."""
 
     def reported(name: str) -> list[str]:
@@ -68,7 +68,7 @@ def test_warnings_appear_on_all_hosts_and_clear_with_their_cause(tmp_path: Path)
         check_silent_host_warnings(hosts)
 
 
-def check_silent_host_warnings(hosts: Cluster) -> None:
+def check_silent_host_warnings(hosts: LiveCluster) -> None:
     """Check that a silent host causes a warning until it returns or is marked as absent."""
     hosts.kill_host("gamma")
     wait_warned(hosts, "gamma", of=("alpha", "beta"))

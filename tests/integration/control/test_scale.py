@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import RUN_FOREVER, managed
 
@@ -38,7 +38,7 @@ WORKERS = [f"{number}-queue" for number in range(8, 14)]
 
 
 @pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     options = "cluster = star\ndirectors = alpha\nconsoles = beta"
     directory = tmp_path_factory.mktemp("scale")
     with managed(directory, RULES, options, PROGRAMS, names=("alpha", "beta")) as cluster:
@@ -47,20 +47,20 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-def pids(hosts: Cluster) -> dict[str, int]:
+def pids(hosts: LiveCluster) -> dict[str, int]:
     infos = (
         i for host in hosts.by_name.values() for i in host.rpc().supervisor.getAllProcessInfo()
     )
     return {info["name"]: info["pid"] for info in infos if info["group"] == "shop" and info["pid"]}
 
 
-def cli(hosts: Cluster, line: str, status: int = 0) -> str:
+def cli(hosts: LiveCluster, line: str, status: int = 0) -> str:
     done = run(*line.split(), "-c", hosts.by_name["beta"].conf)
     assert done.returncode == status, done.stderr
     return done.stdout + done.stderr
 
 
-def wait_healthy(hosts: Cluster, count: int) -> None:
+def wait_healthy(hosts: LiveCluster, count: int) -> None:
     def is_healthy() -> bool:
         status = hosts.status("alpha")
         copies = status["application_copies"]["shop"]
@@ -69,7 +69,7 @@ def wait_healthy(hosts: Cluster, count: int) -> None:
     wait_for(is_healthy, lambda: str(hosts.status("alpha")))
 
 
-def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: Cluster) -> None:
+def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: LiveCluster) -> None:
     for count in (3, 6, 2):
         before = pids(hosts)
         assert f"{count} of 6" in cli(hosts, f"scale shop:worker {count}")
@@ -82,7 +82,7 @@ def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: Cluster) -> None:
     assert not hosts.by_name["beta"].rpc().supvisors.start_programs("shop")["changed"]
 
 
-def test_bad_input_is_rejected_with_the_fix(hosts: Cluster) -> None:
+def test_bad_input_is_rejected_with_the_fix(hosts: LiveCluster) -> None:
     api = hosts.by_name["beta"].rpc().supvisors
     api.scale("shop:worker", 2)
     before = pids(hosts)
@@ -102,7 +102,7 @@ def test_bad_input_is_rejected_with_the_fix(hosts: Cluster) -> None:
     assert pids(hosts) == before
 
 
-def test_the_count_survives_a_stop_and_a_power_cut_despite_autostart(hosts: Cluster) -> None:
+def test_the_count_survives_a_stop_and_a_power_cut_despite_autostart(hosts: LiveCluster) -> None:
     api = hosts.by_name["beta"].rpc().supvisors
     api.stop_programs("shop:*")
     assert "shop:8-queue" in api.scale("shop:worker", 1)["notes"][0]

@@ -18,7 +18,7 @@ from supvisors.cli.command_table import import_command
 from supvisors.domain.model import AddressState, SupvisorsState
 from tests.support.cli.harness import run_in_new_interpreter
 from tests.support.docs.shell import run
-from tests.support.live.cluster import QUICK, Cluster
+from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import LiveHost, serving, wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
@@ -170,7 +170,7 @@ def install_bus_version(host: LiveHost, version: int) -> None:
     )
 
 
-def upgrade(hosts: Cluster, name: str) -> None:
+def upgrade(hosts: LiveCluster, name: str) -> None:
     """Perform the five upgrade steps that the page describes."""
     host = hosts.by_name[name]
     (other, _) = hosts.others(name)
@@ -204,7 +204,7 @@ def upgrade(hosts: Cluster, name: str) -> None:
     assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", moved)) == ([moved], pid)
 
 
-def has_version_warning(hosts: Cluster, name: str) -> bool:
+def has_version_warning(hosts: LiveCluster, name: str) -> bool:
     return any("98.0" in each for each in hosts.status(name)["warnings"])
 
 

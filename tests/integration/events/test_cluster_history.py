@@ -13,7 +13,7 @@ import pytest
 
 from supvisors.domain.model import ProcessState
 from tests.support.cli.harness import run
-from tests.support.live.cluster import QUICK, Cluster, cluster
+from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
@@ -24,7 +24,7 @@ ONE = ["STOPPING", "STOPPED", "STARTING", "RUNNING"]
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Cluster]:
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
     with cluster(tmp_path, options=f"{QUICK}\nstate_dir = %(here)s/state") as made:
         made.start()
         # An agent that is killed before this is saved would treat the other hosts as new.
@@ -35,7 +35,7 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
         yield made
 
 
-def hosts_in_journal(hosts: Cluster, observer: str) -> set[str]:
+def hosts_in_journal(hosts: LiveCluster, observer: str) -> set[str]:
     """Return the hosts for which the journal of `observer` has a last event number."""
     path = hosts.by_name[observer].directory / "state/journal/events.db"
     with closing(sqlite3.connect(path)) as database:
@@ -43,20 +43,20 @@ def hosts_in_journal(hosts: Cluster, observer: str) -> set[str]:
         return {address for (address,) in rows.fetchall()}
 
 
-def restart(hosts: Cluster, name: str, count: int = RESTARTS) -> None:
+def restart(hosts: LiveCluster, name: str, count: int = RESTARTS) -> None:
     """Restart the camera of a host `count` times."""
     for _ in range(count):
         hosts.by_name[name].ctl("restart", "station:camera")
         hosts.by_name[name].wait_state("station:camera", "RUNNING")
 
 
-def received(hosts: Cluster, observer: str, name: str) -> list[str]:
+def received(hosts: LiveCluster, observer: str, name: str) -> list[str]:
     """Return the states of a host's camera that the plain client of `observer` received."""
     bodies = hosts.received[observer].bodies("event", name="camera", address=name)
     return [ProcessState(body["state"]).name for body in bodies]
 
 
-def journal(hosts: Cluster, observer: str, name: str) -> list[dict[str, Any]]:
+def journal(hosts: LiveCluster, observer: str, name: str) -> list[dict[str, Any]]:
     """Return the records of a host in the journal of `observer`, in journal order."""
     path = hosts.by_name[observer].directory / "state/journal/events.db"
     with closing(sqlite3.connect(path)) as database:
@@ -65,7 +65,7 @@ def journal(hosts: Cluster, observer: str, name: str) -> list[dict[str, Any]]:
     return [record for record in records if record["id"][0] == name]
 
 
-def assert_complete(hosts: Cluster, observer: str, name: str, count: int = RESTARTS) -> None:
+def assert_complete(hosts: LiveCluster, observer: str, name: str, count: int = RESTARTS) -> None:
     """Check that the client and journal of `observer` have each camera event once, in order."""
     wait_for(
         lambda: received(hosts, observer, name)[-len(ONE) * count :] == ONE * count,
@@ -92,7 +92,7 @@ def assert_complete(hosts: Cluster, observer: str, name: str, count: int = RESTA
     ids=["stopped", "killed"],
 )
 def test_restarted_agent_publishes_the_remote_events_it_missed(
-    hosts: Cluster, is_killed: bool
+    hosts: LiveCluster, is_killed: bool
 ) -> None:
     alpha = hosts.by_name["alpha"]
     if is_killed:
@@ -106,7 +106,7 @@ def test_restarted_agent_publishes_the_remote_events_it_missed(
         assert_complete(hosts, observer, "beta")
 
 
-def test_missed_events_of_a_dead_host_are_fetched_from_other_hosts(hosts: Cluster) -> None:
+def test_missed_events_of_a_dead_host_are_fetched_from_other_hosts(hosts: LiveCluster) -> None:
     alpha = hosts.by_name["alpha"]
     alpha.ctl("stop", "supvisors:supvisors")
     restart(hosts, "beta")
@@ -128,7 +128,7 @@ def test_missed_events_of_a_dead_host_are_fetched_from_other_hosts(hosts: Cluste
 
 
 def test_missed_events_of_several_supervisord_runs_arrive_in_order(
-    hosts: Cluster,
+    hosts: LiveCluster,
 ) -> None:
     alpha = hosts.by_name["alpha"]
     beta = hosts.by_name["beta"]

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.support.live.cluster import QUICK, Cluster, pause
+from tests.support.live.cluster import QUICK, LiveCluster, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import PLAIN, crash, managed, programs, wait_copies
 from tests.support.tree import ROOT
@@ -58,7 +58,7 @@ def wait_for_panel(output: Path, text: str) -> None:
     wait_for(lambda: output.read_text().endswith(f" {text}\n"), output.read_text)
 
 
-def check_readme(hosts: Cluster) -> None:
+def check_readme(hosts: LiveCluster) -> None:
     """Check that the README's messages were received, in that order for each header."""
 
     def constant(header: str, body: dict[str, Any]) -> tuple[str, dict[str, Any]]:

@@ -13,7 +13,7 @@ import pytest
 
 from supvisors.client import Status, Vanished, connect
 from supvisors.domain.model import ApplicationStatus, ProcessStatus
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, programs
 
@@ -90,7 +90,7 @@ def synchronised(port: int) -> Iterator[SynchronisedClient]:
         thread.join()
 
 
-def statuses(hosts: Cluster, name: str, first: int) -> set[tuple[object, ...]]:
+def statuses(hosts: LiveCluster, name: str, first: int) -> set[tuple[object, ...]]:
     """Return the statuses of `shop` and `office` that a plain client got from message `first`."""
     found: set[tuple[object, ...]] = set()
     for header, body in hosts.received[name].messages[first:]:
@@ -104,11 +104,11 @@ def statuses(hosts: Cluster, name: str, first: int) -> set[tuple[object, ...]]:
     return found
 
 
-def wait_true_statuses(hosts: Cluster, name: str, first: int) -> None:
+def wait_true_statuses(hosts: LiveCluster, name: str, first: int) -> None:
     wait_for(lambda: statuses(hosts, name, first) >= TRUE_PROCESSES | TRUE_APPLICATIONS, hosts.logs)
 
 
-def restart_agents(hosts: Cluster, names: Sequence[str]) -> None:
+def restart_agents(hosts: LiveCluster, names: Sequence[str]) -> None:
     """Stop agents, start them one after another, and wait until each has published everything."""
     for name in names:
         hosts.by_name[name].rpc().supervisor.stopProcess("supvisors")

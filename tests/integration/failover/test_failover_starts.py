@@ -9,7 +9,7 @@ from xmlrpc.client import Fault
 import pytest
 from supervisor.xmlrpc import Faults
 
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies
 
@@ -31,7 +31,7 @@ NAMES = ("hub", "desk", "edge")
 
 
 @pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     options = "cluster = star\ndirectors = hub\nconsoles = desk"
     with managed(tmp_path_factory.mktemp("star"), RULES, options, PROGRAMS, names=NAMES) as hosts:
         hosts.start()
@@ -39,31 +39,31 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield hosts
 
 
-def ctl(hosts: Cluster, name: str, line: str) -> None:
+def ctl(hosts: LiveCluster, name: str, line: str) -> None:
     done = hosts.by_name[name].run_ctl(*line.split())
     lines = done.stdout.splitlines()
     errors = [line for line in lines if "ERROR" in line and "already started" not in line]
     assert done.returncode == 0 or errors == [QUICK_EXIT], (name, done.stdout, done.stderr)
 
 
-def pids_at(hosts: Cluster, home: str) -> set[int]:
+def pids_at(hosts: LiveCluster, home: str) -> set[int]:
     for name in SERVICES:
         wait_copies(hosts, name, [home])
     return {pid_of(hosts, name, home) for name in SERVICES}
 
 
-def move_to(hosts: Cluster, home: str) -> None:
+def move_to(hosts: LiveCluster, home: str) -> None:
     if copies(hosts, "shop:db") != [home]:
         hosts.by_name["hub"].rpc().supvisors.move_process("shop:*", home)
 
 
-def fault_of_start(hosts: Cluster, name: str, namespec: str) -> Fault:
+def fault_of_start(hosts: LiveCluster, name: str, namespec: str) -> Fault:
     with pytest.raises(Fault) as caught:
         hosts.by_name[name].rpc().supervisor.startProcess(namespec)
     return caught.value
 
 
-def test_start_on_a_standby_reports_already_started(hosts: Cluster) -> None:
+def test_start_on_a_standby_reports_already_started(hosts: LiveCluster) -> None:
     move_to(hosts, "hub")
     for name in ("desk", "edge"):
         assert fault_of_start(hosts, name, "shop:db").faultCode == Faults.ALREADY_STARTED
@@ -72,7 +72,7 @@ def test_start_on_a_standby_reports_already_started(hosts: Cluster) -> None:
 @pytest.mark.parametrize("home", NAMES)
 @pytest.mark.parametrize(("target", "at_once"), [("shop:*", 1), ("all", 3)])
 def test_restart_on_all_hosts_keeps_the_home(
-    hosts: Cluster, home: str, target: str, at_once: int
+    hosts: LiveCluster, home: str, target: str, at_once: int
 ) -> None:
     move_to(hosts, home)
     before = pids_at(hosts, home)
@@ -81,7 +81,9 @@ def test_restart_on_all_hosts_keeps_the_home(
     assert pids_at(hosts, home).isdisjoint(before)
 
 
-def test_standby_starts_stopped_services_in_their_home_and_repeats_no_job(hosts: Cluster) -> None:
+def test_standby_starts_stopped_services_in_their_home_and_repeats_no_job(
+    hosts: LiveCluster,
+) -> None:
     move_to(hosts, "desk")
     desk = hosts.by_name["desk"]
     ctl(hosts, "desk", "start shop:once")
@@ -95,7 +97,7 @@ def test_standby_starts_stopped_services_in_their_home_and_repeats_no_job(hosts:
     assert desk.log().count("spawned: 'once'") == count
 
 
-def test_member_does_not_start_a_program_whose_application_has_left(hosts: Cluster) -> None:
+def test_member_does_not_start_a_program_whose_application_has_left(hosts: LiveCluster) -> None:
     move_to(hosts, "edge")
     ctl(hosts, "edge", "stop shop:api")
     wait_copies(hosts, "shop:api", [])
@@ -105,7 +107,9 @@ def test_member_does_not_start_a_program_whose_application_has_left(hosts: Clust
     pids_at(hosts, "hub")
 
 
-def test_without_agent_and_master_only_the_home_starts_unfenced_programs(hosts: Cluster) -> None:
+def test_without_agent_and_master_only_the_home_starts_unfenced_programs(
+    hosts: LiveCluster,
+) -> None:
     move_to(hosts, "hub")
     ctl(hosts, "hub", "stop supvisors")
     ctl(hosts, "hub", "restart shop:db")

@@ -11,7 +11,7 @@ from typing import Final
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import EVERY_S, QUICK, Cluster, now, pause
+from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster, now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_changes, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
@@ -34,7 +34,7 @@ PROGRAMS: Final = programs(
 )
 
 
-def _wait_master(hosts: Cluster, names: list[str]) -> str:
+def _wait_master(hosts: LiveCluster, names: list[str]) -> str:
     """Wait until these hosts operate under one of themselves, and return that master."""
     wait_for(
         lambda: all(hosts.status(name)["master"] in names for name in names),

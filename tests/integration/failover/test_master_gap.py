@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import PLAIN, copies, managed, programs
 
@@ -27,14 +27,14 @@ RULES = """
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Cluster]:
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
     with managed(tmp_path, RULES, written=programs({"shop": ["web"]})) as made:
         made.start()
         assert made.wait_consistent()["master"] == "alpha"
         yield made
 
 
-def test_start_that_was_sent_to_a_dead_master_is_repeated(hosts: Cluster) -> None:
+def test_start_that_was_sent_to_a_dead_master_is_repeated(hosts: LiveCluster) -> None:
     hosts.kill_host("alpha")
     assert hosts.by_name["beta"].rpc().supvisors.start_process("", WEB, "", True)
     assert copies(hosts, WEB, "beta", "gamma") == ["gamma"]
@@ -53,7 +53,7 @@ def test_start_is_repeated_if_its_call_times_out_before_the_master_is_lost(tmp_p
         assert copies(hosts, WEB, "beta", "gamma") == ["gamma"]
 
 
-def test_start_that_waits_for_a_master_does_not_override_a_later_stop(hosts: Cluster) -> None:
+def test_start_that_waits_for_a_master_does_not_override_a_later_stop(hosts: LiveCluster) -> None:
     beta = hosts.by_name["beta"]
     hosts.kill_host("alpha")
     with ThreadPoolExecutor() as pool:
@@ -67,7 +67,7 @@ def test_start_that_waits_for_a_master_does_not_override_a_later_stop(hosts: Clu
 
 
 def test_restart_that_waits_for_a_master_does_not_override_the_stop_of_an_unmanaged_program(
-    hosts: Cluster,
+    hosts: LiveCluster,
 ) -> None:
     beta = hosts.by_name["beta"]
     plain = f"{PLAIN}:{PLAIN}"
@@ -83,7 +83,7 @@ def test_restart_that_waits_for_a_master_does_not_override_the_stop_of_an_unmana
 
 
 def test_stop_that_waits_for_a_master_is_repeated_after_the_stop_of_another_program(
-    hosts: Cluster,
+    hosts: LiveCluster,
 ) -> None:
     beta = hosts.by_name["beta"]
     assert beta.rpc().supvisors.start_process("", WEB, "", True)

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.orchestration.hosts import ABANDONED_AFTER_S
-from tests.support.live.cluster import EVERY_S, Cluster
+from tests.support.live.cluster import EVERY_S, LiveCluster
 from tests.support.live.harness import alive, wait_for, wait_program
 from tests.support.live.managed import managed, programs, wait_copies
 
@@ -49,7 +49,7 @@ ALONE = (
 class Watched:
     """The hosts, and where their programs note what they see."""
 
-    hosts: Cluster
+    hosts: LiveCluster
     place: Path
 
     def started(self, name: str) -> list[int]:

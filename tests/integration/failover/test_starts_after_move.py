@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, programs, wait_copies
 
@@ -30,7 +30,7 @@ OPTIONS = "cluster = star\ndirectors = main\ntick_period = 5"
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Cluster]:
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
     with managed(tmp_path, RULES, OPTIONS, PROGRAMS, names=("main", "edge")) as hosts:
         hosts.start()
         wait_for(lambda: copies(hosts, "shop:web"), hosts.logs)
@@ -40,7 +40,7 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
         yield hosts
 
 
-def assert_commands_spawn_nothing_on_edge(hosts: Cluster, *methods: str) -> None:
+def assert_commands_spawn_nothing_on_edge(hosts: LiveCluster, *methods: str) -> None:
     edge = hosts.by_name["edge"]
     spawns = edge.log().count("spawned: ")
     for method in methods:
@@ -49,12 +49,14 @@ def assert_commands_spawn_nothing_on_edge(hosts: Cluster, *methods: str) -> None
     wait_copies(hosts, "shop:web", ["main"])
 
 
-def test_restart_on_the_former_host_does_not_undo_a_move(hosts: Cluster) -> None:
+def test_restart_on_the_former_host_does_not_undo_a_move(hosts: LiveCluster) -> None:
     hosts.by_name["main"].rpc().supvisors.move_process("shop:*", "main")
     assert_commands_spawn_nothing_on_edge(hosts, "stopProcessGroup", "startProcessGroup")
 
 
-def test_start_on_a_repaired_host_does_not_duplicate_the_service_that_left(hosts: Cluster) -> None:
+def test_start_on_a_repaired_host_does_not_duplicate_the_service_that_left(
+    hosts: LiveCluster,
+) -> None:
     broken = hosts.by_name["edge"].directory / "broken"
     broken.touch()
     hosts.by_name["main"].wait_state("shop:web", "RUNNING")
@@ -62,7 +64,7 @@ def test_start_on_a_repaired_host_does_not_duplicate_the_service_that_left(hosts
     assert_commands_spawn_nothing_on_edge(hosts, "startProcessGroup")
 
 
-def test_start_retries_a_failed_service_that_has_no_other_host(hosts: Cluster) -> None:
+def test_start_retries_a_failed_service_that_has_no_other_host(hosts: LiveCluster) -> None:
     edge = hosts.by_name["edge"]
     hosts.by_name["main"].rpc().supvisors.drain("main")
     broken = edge.directory / "broken"

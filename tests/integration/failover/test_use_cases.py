@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import (
     changes,
@@ -78,7 +78,7 @@ def test_programs_pinned_to_hosts_wait_for_a_mount_and_do_not_move(tmp_path: Pat
         assert set(NODES) <= started_since(hosts, begin)
 
 
-def a_node_is_lost_and_comes_back(hosts: Cluster) -> None:
+def a_node_is_lost_and_comes_back(hosts: LiveCluster) -> None:
     """Check that the program stays down with a major failure, and restarts when its host does."""
     begin = now()
     hosts.kill_host("beta")
@@ -92,25 +92,25 @@ def a_node_is_lost_and_comes_back(hosts: Cluster) -> None:
     assert not started & {("station:archive", "alpha"), ("station:display", "gamma")}
 
 
-def station(hosts: Cluster) -> dict[str, Any]:
+def station(hosts: LiveCluster) -> dict[str, Any]:
     found: dict[str, Any] = hosts.by_name["gamma"].rpc().supvisors.get_application_info("station")
     return found
 
 
-def wait_nodes(hosts: Cluster) -> None:
+def wait_nodes(hosts: LiveCluster) -> None:
     for name, node in NODES.items():
         wait_copies(hosts, name, [node])
     hosts.wait_consistent()
 
 
-def started_since(hosts: Cluster, since: float, count: int = 1) -> set[str]:
+def started_since(hosts: LiveCluster, since: float, count: int = 1) -> set[str]:
     """Return the processes that have started on at least `count` hosts since a time."""
     found = {c[:2] for w in hosts.names for c in changes(hosts, w, since) if c[2] == "STARTING"}
     names = [name for name, _ in found]
     return {name for name in names if names.count(name) >= count}
 
 
-def master(hosts: Cluster) -> str:
+def master(hosts: LiveCluster) -> str:
     return str(hosts.status("gamma")["master"])
 
 
@@ -157,7 +157,7 @@ def test_programs_are_spread_evenly_over_the_servers_and_move_when_a_server_fail
 RUNNING: Final = ("RUNNING",)
 
 
-def held(hosts: Cluster, *names: str) -> dict[str, int]:
+def held(hosts: LiveCluster, *names: str) -> dict[str, int]:
     """Return how many items each server runs, by its supervisord."""
     return {
         name: sum(bool(copies(hosts, f"factory:{item}", name)) for item in ITEMS)
@@ -217,12 +217,12 @@ def test_restarting_console_hosts_does_not_affect_the_servers(tmp_path: Path) ->
         )
 
 
-def wait_screens(hosts: Cluster, expected: Sequence[str]) -> None:
+def wait_screens(hosts: LiveCluster, expected: Sequence[str]) -> None:
     """Wait until supervisords run the console program on these hosts alone."""
     wait_for(lambda: copies(hosts, "console:screen") == [*expected], hosts.logs)
 
 
-def pids(hosts: Cluster, name: str) -> dict[str, int]:
+def pids(hosts: LiveCluster, name: str) -> dict[str, int]:
     """Return the services that a server runs, by its supervisord, with their process ids."""
     found = {service: pid_of(hosts, f"server:{service}", name) for service in SERVICES}
     return {service: pid for service, pid in found.items() if pid}

@@ -10,7 +10,7 @@ from typing import Final
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import QUICK, Cluster
+from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.http_servers import NAMES, serve_http
 from tests.support.live.managed import PLAIN, crash, managed, programs, received_bodies, wait_copies
@@ -35,7 +35,7 @@ PROGRAMS: Final = programs(
 )
 
 
-def wait_alarms(hosts: Cluster, expected: list[str], *observers: str) -> None:
+def wait_alarms(hosts: LiveCluster, expected: list[str], *observers: str) -> None:
     """Wait until the plain subscriber of each host has received exactly these alarms."""
 
     def received() -> list[list[str]]:
@@ -49,7 +49,7 @@ def wait_alarms(hosts: Cluster, expected: list[str], *observers: str) -> None:
     )
 
 
-def restart_agent(hosts: Cluster, name: str) -> None:
+def restart_agent(hosts: LiveCluster, name: str) -> None:
     """Restart an agent, and wait until its subscriber receives messages from the new one."""
 
     def count() -> int:
@@ -62,7 +62,7 @@ def restart_agent(hosts: Cluster, name: str) -> None:
     hosts.wait_operation()
 
 
-def recorded_alarms(hosts: Cluster, name: str) -> list[str]:
+def recorded_alarms(hosts: LiveCluster, name: str) -> list[str]:
     """Return the applications with an alarm in the snapshot of a synchronised client."""
     recording = hosts.directory / "recording"
     recording.unlink(missing_ok=True)

@@ -10,7 +10,7 @@ from typing import Final
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.http_servers import NAMES, serve_http
 from tests.support.live.managed import managed, programs, received_bodies
@@ -41,7 +41,7 @@ command = sh -c '! rm %(here)s/sick'
 """
 
 
-def wait_health(hosts: Cluster, state: str, *observers: str) -> None:
+def wait_health(hosts: LiveCluster, state: str, *observers: str) -> None:
     """Wait until the last health message of each host's client has this state."""
 
     def last_states() -> list[list[str]]:
@@ -51,7 +51,7 @@ def wait_health(hosts: Cluster, state: str, *observers: str) -> None:
     wait_for(lambda: all(last == [state] for last in last_states()), hosts.logs, every_s=0.1)
 
 
-def check_late(hosts: Cluster, desk: Caller) -> None:
+def check_late(hosts: LiveCluster, desk: Caller) -> None:
     status = hosts.status("desk")
     (health,) = status["health"]
     assert (health["address"], health["statecode"]) == ("far", 3)

@@ -17,7 +17,7 @@ from typing import Final
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import EVERY_S, Cluster, pause
+from tests.support.live.cluster import EVERY_S, LiveCluster, pause
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.live.managed import crash, managed, wait_copies
 from tests.support.ports import free_port
@@ -51,7 +51,7 @@ http {{
 class Shop:
     """The running example. All hosts use the same Redis port, as they would a floating address."""
 
-    hosts: Cluster
+    hosts: LiveCluster
     redis_port: int
 
     def web_records(self) -> list[str]:

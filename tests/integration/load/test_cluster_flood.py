@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.live import flooder
-from tests.support.live.cluster import LIMIT_S, Cluster, cluster, now, pause
+from tests.support.live.cluster import LIMIT_S, LiveCluster, cluster, now, pause
 from tests.support.live.harness import wait_for
 
 pytestmark = pytest.mark.slow
@@ -24,7 +24,7 @@ FLOOD_MIN = 5000
 
 
 @contextmanager
-def flood(hosts: Cluster, name: str, victim: str) -> Iterator[None]:
+def flood(hosts: LiveCluster, name: str, victim: str) -> Iterator[None]:
     """Let a peer flood in the place of `name`."""
     argv = [sys.executable, flooder.__file__, name, str(hosts.port(name)), str(hosts.port(victim))]
     process = subprocess.Popen(argv, stdin=subprocess.PIPE)
@@ -37,7 +37,7 @@ def flood(hosts: Cluster, name: str, victim: str) -> Iterator[None]:
         process.wait(30)
 
 
-def memory_kb(hosts: Cluster, name: str) -> int:
+def memory_kb(hosts: LiveCluster, name: str) -> int:
     """Return the resident memory of an agent."""
     status = Path(f"/proc/{hosts.by_name[name].agent_pid()}/status").read_text()
     (line,) = (line for line in status.splitlines() if line.startswith("VmRSS:"))
@@ -73,9 +73,9 @@ def test_flooding_peer_does_not_affect_the_other_hosts(tmp_path: Path) -> None:
         hosts.cause_events("alpha", observers=healthy)
 
 
-def _drops(hosts: Cluster, name: str) -> list[str]:
+def _drops(hosts: LiveCluster, name: str) -> list[str]:
     return [warning for warning in hosts.status(name)["warnings"] if "dropped" in warning]
 
 
-def _counts(hosts: Cluster, name: str) -> list[int]:
+def _counts(hosts: LiveCluster, name: str) -> list[int]:
     return [int(drop.split()[0]) for drop in _drops(hosts, name)]

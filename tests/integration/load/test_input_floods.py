@@ -24,7 +24,7 @@ from supvisors.keys import KeyKind, KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.support.cli.harness import run
 from tests.support.live import zmtp_flooder
-from tests.support.live.cluster import Cluster, cluster, now, pause
+from tests.support.live.cluster import LiveCluster, cluster, now, pause
 from tests.support.live.harness import wait_for
 
 pytestmark = pytest.mark.slow
@@ -78,7 +78,7 @@ ALL = [
 class Target:
     """Two hosts, of which alpha is flooded while beta produces events."""
 
-    def __init__(self, hosts: Cluster, context: zmq.Context[Any], has_keys: bool) -> None:
+    def __init__(self, hosts: LiveCluster, context: zmq.Context[Any], has_keys: bool) -> None:
         self.hosts = hosts
         self.alpha = hosts.by_name["alpha"]
         self._keys: dict[str, list[str]] = {}

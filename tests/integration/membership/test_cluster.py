@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.live.cluster import QUICK, Cluster, cluster, now
+from tests.support.live.cluster import QUICK, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
@@ -31,7 +31,7 @@ def test_three_hosts_form_a_cluster_and_show_the_same_state(tmp_path: Path) -> N
         hosts.wait_consistent()
 
 
-def _warned_of_order(hosts: Cluster, name: str) -> bool:
+def _warned_of_order(hosts: LiveCluster, name: str) -> bool:
     return any("address_list" in warning for warning in hosts.status(name)["warnings"])
 
 

@@ -16,7 +16,7 @@ import pytest
 
 from supvisors.domain.model import ProcessState
 from tests.support.live import eventlog
-from tests.support.live.cluster import LONG, Cluster, cluster
+from tests.support.live.cluster import LONG, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 
 pytestmark = pytest.mark.slow
@@ -50,7 +50,7 @@ stderr_logfile = %(here)s/witness.err
 class RandomActions(threading.Thread):
     """Starts, stops and kills the programs of one host, at random."""
 
-    def __init__(self, hosts: Cluster, name: str, count: int) -> None:
+    def __init__(self, hosts: LiveCluster, name: str, count: int) -> None:
         super().__init__()
         self._host = hosts.by_name[name]
         self._random = random.Random(f"{SEED} {name}")
@@ -90,7 +90,7 @@ class RandomActions(threading.Thread):
             self.done.append("crash")
 
 
-def logged_by_listener(hosts: Cluster, name: str) -> list[tuple[str, str]]:
+def logged_by_listener(hosts: LiveCluster, name: str) -> list[tuple[str, str]]:
     """Return the name and state of every event that a host's event listener logged."""
     lines = [
         line.split() for line in (hosts.by_name[name].directory / "events").read_text().splitlines()
@@ -98,7 +98,7 @@ def logged_by_listener(hosts: Cluster, name: str) -> list[tuple[str, str]]:
     return [(process, state) for group, process, state in lines if group == "quick"]
 
 
-def received_by(hosts: Cluster, observer: str, name: str) -> list[tuple[str, str]]:
+def received_by(hosts: LiveCluster, observer: str, name: str) -> list[tuple[str, str]]:
     """Return the name and state of a host's events that the client of `observer` received."""
     return [
         (body["name"], ProcessState(body["state"]).name)
@@ -135,7 +135,7 @@ def test_clients_match_supervisord_after_random_starts_stops_and_crashes(tmp_pat
         )
 
 
-def _wait_same(hosts: Cluster, observer: str, name: str) -> None:
+def _wait_same(hosts: LiveCluster, observer: str, name: str) -> None:
     """Wait until a client's events match a host's listener log. Either may lag behind."""
     wait_for(
         lambda: received_by(hosts, observer, name) == logged_by_listener(hosts, name),
@@ -146,7 +146,7 @@ def _wait_same(hosts: Cluster, observer: str, name: str) -> None:
     )
 
 
-def _unsettled(hosts: Cluster) -> list[str]:
+def _unsettled(hosts: LiveCluster) -> list[str]:
     """Return the processes that are between two states."""
     return [
         f"{name}: {namespec}"

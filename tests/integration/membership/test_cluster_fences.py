@@ -11,7 +11,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import QUICK, Cluster, cluster, now
+from tests.support.live.cluster import QUICK, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
@@ -19,17 +19,17 @@ pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
 STATE = f"{QUICK}\nstate_dir = %(here)s/state"
 
 
-def _order(hosts: Cluster, at: str, method: str, address: str) -> None:
+def _order(hosts: LiveCluster, at: str, method: str, address: str) -> None:
     assert getattr(hosts.by_name[at].rpc().supvisors, method)(address) is True
 
 
-def _refused(hosts: Cluster, at: str, method: str, address: str) -> str:
+def _refused(hosts: LiveCluster, at: str, method: str, address: str) -> str:
     with pytest.raises(Fault) as caught:
         _order(hosts, at, method, address)
     return caught.value.faultString
 
 
-def _wait_isolated(hosts: Cluster, at: str, *addresses: str) -> None:
+def _wait_isolated(hosts: LiveCluster, at: str, *addresses: str) -> None:
     """Wait until a host shows these addresses ISOLATED and no other."""
 
     def is_shown() -> bool:
@@ -43,7 +43,7 @@ def _wait_isolated(hosts: Cluster, at: str, *addresses: str) -> None:
     wait_for(is_shown, hosts.logs)
 
 
-def _restart_agent(hosts: Cluster, name: str) -> None:
+def _restart_agent(hosts: LiveCluster, name: str) -> None:
     begun = now()
     hosts.by_name[name].ctl("restart", "supvisors")
     hosts.wait_address(name, "RUNNING", name, since=begun)  # an isolated host has no master

@@ -8,22 +8,22 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.live.cluster import LIMIT_S, LONG, Cluster, cluster, now
+from tests.support.live.cluster import LIMIT_S, LONG, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
 
 
-def _kill(hosts: Cluster, name: str) -> None:
+def _kill(hosts: LiveCluster, name: str) -> None:
     hosts.signal_agent(name, signal.SIGKILL)
 
 
-def _restart(hosts: Cluster, name: str) -> None:
+def _restart(hosts: LiveCluster, name: str) -> None:
     printed = hosts.by_name[name].ctl("restart", "supvisors")
     assert "supvisors: started" in printed, printed
 
 
-def _end(hosts: Cluster, name: str, how: Callable[[Cluster, str], None]) -> None:
+def _end(hosts: LiveCluster, name: str, how: Callable[[LiveCluster, str], None]) -> None:
     """Terminate the agent of a host, and wait until the next agent has joined."""
     before = hosts.by_name[name].agent_pid()
     begin = now()

@@ -21,7 +21,7 @@ from supvisors.cli.demo.servers import NatsServers
 from supvisors.client import Event, Missed, connect
 from supvisors.domain.model import ProcessState
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster, pause
+from tests.support.live.cluster import LiveCluster, pause
 from tests.support.live.harness import BASE, wait_for
 from tests.support.live.managed import managed, programs
 from tests.support.live.nats_admin import replace_server, wait_replicated
@@ -103,7 +103,7 @@ class Client:
 class Lifecycle:
     """The cluster, the steps of its administrator, and the checks."""
 
-    def __init__(self, hosts: Cluster, nats_servers: NatsServers, stack: ExitStack) -> None:
+    def __init__(self, hosts: LiveCluster, nats_servers: NatsServers, stack: ExitStack) -> None:
         self.hosts = hosts
         self.nats_servers = nats_servers
         self._stack = stack

@@ -18,7 +18,7 @@ from typing import Any, Final
 import pytest
 
 from supvisors.config import PROBE_PORT_OFFSET
-from tests.support.live.cluster import LONG, QUICK_LIMIT_S, Cluster, now, pause
+from tests.support.live.cluster import LONG, QUICK_LIMIT_S, LiveCluster, now, pause
 from tests.support.live.harness import LiveHost, descriptors, wait_for
 from tests.support.live.managed import (
     changes,
@@ -170,7 +170,7 @@ def database(shown: dict[str, Any]) -> tuple[str, list[str]]:
     return found["statename"], found["addresses"]
 
 
-def wait_probed(hosts: Cluster, name: str) -> set[str]:
+def wait_probed(hosts: LiveCluster, name: str) -> set[str]:
     """Wait until the first other agent is connected to a host's probe port; return the sockets.
 
     The remaining agents connect only briefly, while they have no master.

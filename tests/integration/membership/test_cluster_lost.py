@@ -8,7 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import QUICK, Cluster, cluster, now
+from tests.support.live.cluster import QUICK, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
@@ -20,7 +20,7 @@ def process(shown: dict[str, Any], name: str) -> tuple[str, list[str]]:
     return found["statename"], found["addresses"]
 
 
-def kill(hosts: Cluster, name: str) -> float:
+def kill(hosts: LiveCluster, name: str) -> float:
     """Kill a host that runs the only copy of a process, and return the time of the kill."""
     hosts.by_name[name].rpc().supervisor.startProcess("station:radio")
     for observer in hosts.names:
@@ -86,7 +86,7 @@ def test_a_lost_host_is_fenced_until_it_is_unfenced(tmp_path: Path, name: str) -
         hosts.cause_events(name)
 
 
-def _isolated(hosts: Cluster, name: str) -> list[str]:
+def _isolated(hosts: LiveCluster, name: str) -> list[str]:
     try:
         states = hosts.shows(name)["addresses"]
     except (OSError, Fault):  # it is not there yet

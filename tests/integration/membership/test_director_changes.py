@@ -15,7 +15,7 @@ import pytest
 from supvisors.bus.nats.nkey import public_nkey
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.keys import KeyStore
-from tests.support.live.cluster import EVERY_S, QUICK, Cluster
+from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import CLUSTER_NAME, as_user, nats_options, servers
@@ -39,7 +39,7 @@ PROGRAMS: Final = programs({"shop": ("db", "web", "job")})
 
 
 def _run(
-    hosts: Cluster, at: str, *arguments: str, stdin: str = ""
+    hosts: LiveCluster, at: str, *arguments: str, stdin: str = ""
 ) -> subprocess.CompletedProcess[str]:
     conf = hosts.by_name[at].directory / "supervisord.conf"
     command = [sys.executable, "-m", "supvisors.cli", *arguments, "-c", str(conf)]
@@ -48,12 +48,12 @@ def _run(
     )
 
 
-def _change(hosts: Cluster, at: str, action: str, name: str) -> None:
+def _change(hosts: LiveCluster, at: str, action: str, name: str) -> None:
     result = _run(hosts, at, "cluster", action, name)
     assert result.returncode == 0, f"{result.stderr}\n{hosts.logs()}"
 
 
-def _wait_directors(hosts: Cluster, directors: Sequence[str], names: Sequence[str]) -> None:
+def _wait_directors(hosts: LiveCluster, directors: Sequence[str], names: Sequence[str]) -> None:
     """Wait until these hosts run in their roles, see each other, and follow one director."""
 
     def shown(name: str) -> tuple[str, list[str], str, bool] | None:
@@ -86,7 +86,7 @@ def _give_keys(directory: Path) -> None:
                 store.add(other, public[other])
 
 
-def _reload_users(hosts: Cluster, nats_servers: NatsServers, at: str, *options: str) -> None:
+def _reload_users(hosts: LiveCluster, nats_servers: NatsServers, at: str, *options: str) -> None:
     lines = "".join(f"{n} {public_nkey(nats_servers.seed_of(n).read_bytes())}\n" for n in NAMES)
     result = _run(hosts, at, "keys", "nats", *options, "-", stdin=lines)
     assert result.returncode == 0, result.stderr
@@ -102,7 +102,7 @@ def _reload_users(hosts: Cluster, nats_servers: NatsServers, at: str, *options: 
 @pytest.fixture(params=["star", "nats"])
 def running(
     request: pytest.FixtureRequest, tmp_path: Path
-) -> Iterator[tuple[Cluster, NatsServers]]:
+) -> Iterator[tuple[LiveCluster, NatsServers]]:
     """Three directors and three members. The NATS server runs only in NATS mode."""
     is_nats = request.param == "nats"
     listed = ", ".join(DIRECTORS)
@@ -129,7 +129,7 @@ def running(
 
 
 def test_directors_grow_to_five_and_are_all_replaced_without_touching_a_program(
-    running: tuple[Cluster, NatsServers],
+    running: tuple[LiveCluster, NatsServers],
 ) -> None:
     hosts, nats_servers = running
     pids = pid_of(hosts, "shop:db", "m1"), pid_of(hosts, "shop:web", "d1")

@@ -26,7 +26,7 @@ from supvisors.storage.tokens import TokenStore, new_token
 from supvisors.web.feed.messages import parse_id
 from tests.support.client.followers import Follower, Followers
 from tests.support.client.languages import commands_of_all
-from tests.support.live.cluster import EVERY_S, LONG, Cluster, now, pause
+from tests.support.live.cluster import EVERY_S, LONG, LiveCluster, now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, programs, received_bodies, wait_copies
 from tests.support.live.nats_setup import nats_options, servers, wait_lease
@@ -64,7 +64,7 @@ stderr_logfile = NONE
 )
 def shared_cluster(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[tuple[Cluster, Caller]]:
+) -> Iterator[tuple[LiveCluster, Caller]]:
     """Three directors, the console `desk` with an HTTP server, and the member `far`."""
     directory = tmp_path_factory.mktemp("members")
     names = ", ".join(DIRECTORS)
@@ -90,7 +90,7 @@ def shared_cluster(
 
 
 @pytest.fixture
-def running(shared_cluster: tuple[Cluster, Caller]) -> tuple[Cluster, Caller]:
+def running(shared_cluster: tuple[LiveCluster, Caller]) -> tuple[LiveCluster, Caller]:
     """The shared cluster with shop:db running, even if a failed test has left it stopped."""
     hosts, _ = shared_cluster
     if hosts.by_name["far"].states()["shop:db"] != "RUNNING":
@@ -101,11 +101,11 @@ def running(shared_cluster: tuple[Cluster, Caller]) -> tuple[Cluster, Caller]:
     return shared_cluster
 
 
-def through(hosts: Cluster, member: str) -> str:
+def through(hosts: LiveCluster, member: str) -> str:
     return str(hosts.status(member)["cluster"]["through"])
 
 
-def own_events(hosts: Cluster) -> set[Id]:
+def own_events(hosts: LiveCluster) -> set[Id]:
     """Return the events that each host has in its own journal, of itself."""
     found: set[Id] = set()
     for name in hosts.names:
@@ -137,7 +137,7 @@ def foreign_followers(port: int, directory: Path) -> Followers:
 
 @pytest.mark.also_in("live-long")
 def test_status_and_clients_of_a_member_show_the_whole_cluster(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, http = running
     shown = hosts.wait_consistent()  # every host's client and status, against all supervisords
@@ -165,7 +165,7 @@ def test_status_and_clients_of_a_member_show_the_whole_cluster(
 
 
 def test_console_may_send_commands_but_a_plain_member_may_only_query(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, http = running
     far = hosts.by_name["far"]
@@ -201,7 +201,7 @@ def test_console_may_send_commands_but_a_plain_member_may_only_query(
 
 @pytest.mark.also_in("live-long")
 def test_supervisorctl_stop_on_a_member_applies_to_the_whole_cluster(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, _ = running
     far = hosts.by_name["far"]
@@ -230,7 +230,7 @@ def test_supervisorctl_stop_on_a_member_applies_to_the_whole_cluster(
 
 
 def test_http_stream_of_a_member_has_live_events_and_resumes_from_the_journal(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, http = running
     http.wait_ready()
@@ -250,7 +250,7 @@ def test_http_stream_of_a_member_has_live_events_and_resumes_from_the_journal(
 
 @pytest.mark.needs("java", "cpp")
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
-    running: tuple[Cluster, Caller], tmp_path: Path
+    running: tuple[LiveCluster, Caller], tmp_path: Path
 ) -> None:
     hosts, _ = running
     reader = Reader("stream", hosts.by_name["desk"].event_port, tmp_path / "told")
@@ -288,7 +288,7 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
 
 
 def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, _ = running
     hosts.wait_consistent()
@@ -309,7 +309,7 @@ def test_history_replay_on_a_member_matches_the_journals_of_all_hosts(
     wait_for(is_equal, lambda: str(sorted(lacking)), every_s=0.5)
 
 
-def check_last_known(hosts: Cluster, http: Caller, since: float) -> None:
+def check_last_known(hosts: LiveCluster, http: Caller, since: float) -> None:
     """Check that every interface of desk shows shop:db as running on a silent host."""
     desk = hosts.by_name["desk"]
     hosts.wait_address("far", "SILENT", "desk", since=since)
@@ -334,7 +334,7 @@ def wait_stale(http: Caller) -> None:
 
 
 def test_without_a_director_a_member_shows_the_last_known_state_and_why(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, http = running
     far = hosts.by_name["far"]

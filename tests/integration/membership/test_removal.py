@@ -13,7 +13,7 @@ import typer
 
 from supvisors.cli.commands import roster
 from supvisors.keys import KeyStore
-from tests.support.live.cluster import EVERY_S, Cluster
+from tests.support.live.cluster import EVERY_S, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
@@ -30,7 +30,7 @@ RULES: Final = """<root><application name="shop"><start_sequence>1</start_sequen
 @pytest.fixture(scope="module", params=["star", "nats"])
 def hosts(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Cluster]:
+) -> Iterator[LiveCluster]:
     directory = tmp_path_factory.mktemp("removal")
     with servers(directory, 1, started=request.param == "nats") as nats:
         lines = nats_options(nats, "d1") if nats.processes else "cluster = star\ndirectors = d1"
@@ -52,19 +52,19 @@ def _exchange_keys(directory: Path) -> None:
         stores[name].add("d1", keys["d1"])
 
 
-def conf(hosts: Cluster) -> str:
+def conf(hosts: LiveCluster) -> str:
     return str(hosts.by_name["d1"].conf)
 
 
-def states(hosts: Cluster) -> dict[str, str]:
+def states(hosts: LiveCluster) -> dict[str, str]:
     return dict(hosts.shows("d1")["addresses"])
 
 
-def wait_state(hosts: Cluster, name: str, state: str) -> None:
+def wait_state(hosts: LiveCluster, name: str, state: str) -> None:
     wait_for(lambda: states(hosts).get(name) == state, hosts.logs, every_s=EVERY_S)
 
 
-def wait_warning(hosts: Cluster, name: str, fragment: str) -> None:
+def wait_warning(hosts: LiveCluster, name: str, fragment: str) -> None:
     def warns() -> bool:
         try:
             return any(fragment in line for line in hosts.status(name)["warnings"])
@@ -74,13 +74,13 @@ def wait_warning(hosts: Cluster, name: str, fragment: str) -> None:
     wait_for(warns, hosts.logs, every_s=2 * EVERY_S)
 
 
-def restart_agent(hosts: Cluster, name: str) -> None:
+def restart_agent(hosts: LiveCluster, name: str) -> None:
     supervisor = hosts.by_name[name].rpc().supervisor
     supervisor.stopProcess("supvisors")
     supervisor.startProcess("supvisors", False)
 
 
-def add_again(hosts: Cluster, name: str) -> None:
+def add_again(hosts: LiveCluster, name: str) -> None:
     store = KeyStore(str(hosts.directory / name / "state"))
     if store.has_own():
         roster.add(name, hosts.places[name], store.public(), conf=conf(hosts))
@@ -88,14 +88,16 @@ def add_again(hosts: Cluster, name: str) -> None:
         roster.add(name, conf=conf(hosts))
 
 
-def check_console_cannot_stop_programs(hosts: Cluster, fragment: str) -> None:
+def check_console_cannot_stop_programs(hosts: LiveCluster, fragment: str) -> None:
     pid = pid_of(hosts, "shop:db", "d1")
     with pytest.raises(Fault, match=fragment):
         hosts.by_name["desk"].rpc().supvisors.stop_process("shop:db", True)
     assert pid_of(hosts, "shop:db", "d1") == pid != 0
 
 
-def test_removed_console_warns_and_cannot_send_commands_until_added_again(hosts: Cluster) -> None:
+def test_removed_console_warns_and_cannot_send_commands_until_added_again(
+    hosts: LiveCluster,
+) -> None:
     roster.remove(["desk"], conf=conf(hosts))
     wait_warning(hosts, "desk", "desk was removed")
     check_console_cannot_stop_programs(hosts, "desk was removed")
@@ -117,7 +119,7 @@ def test_removed_console_warns_and_cannot_send_commands_until_added_again(hosts:
     assert pid_of(hosts, "shop:db", "d1") not in (0, pid)
 
 
-def test_a_fence_survives_remove_add_and_a_restart_of_the_director(hosts: Cluster) -> None:
+def test_a_fence_survives_remove_add_and_a_restart_of_the_director(hosts: LiveCluster) -> None:
     director = hosts.by_name["d1"].rpc().supvisors
     director.fence("desk")
     roster.remove(["desk"], conf=conf(hosts))
@@ -135,7 +137,7 @@ def test_a_fence_survives_remove_add_and_a_restart_of_the_director(hosts: Cluste
 
 
 def test_remove_dead_skips_a_host_whose_supervisord_is_alive(
-    hosts: Cluster, capsys: pytest.CaptureFixture[str]
+    hosts: LiveCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for name in NAMES:
         wait_state(hosts, name, "RUNNING")

@@ -25,7 +25,7 @@ from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.support.cli.harness import RPC, check_one_line, run
-from tests.support.live.cluster import EVERY_S, HOST, PROGRAMS, Cluster, cluster, now
+from tests.support.live.cluster import EVERY_S, HOST, PROGRAMS, LiveCluster, cluster, now
 from tests.support.live.harness import BASE, LiveHost, listen, wait_for
 from tests.support.live.managed import programs
 from tests.support.ports import internal_port
@@ -84,7 +84,7 @@ class Administrator:
     """Adds and removes hosts. It calls the commands in this process, which is faster."""
 
     def __init__(
-        self, hosts: Cluster, stack: ExitStack, capsys: pytest.CaptureFixture[str]
+        self, hosts: LiveCluster, stack: ExitStack, capsys: pytest.CaptureFixture[str]
     ) -> None:
         self.hosts = hosts
         self._stack = stack
@@ -278,7 +278,7 @@ def replace_key(admin: Administrator) -> None:
     assert [line.split()[0] for line in admin.output().splitlines()] == six
 
 
-def check_client(hosts: Cluster, client: Client) -> None:
+def check_client(hosts: LiveCluster, client: Client) -> None:
     """Check that the client lists the two remaining hosts, and received each `flip` start once."""
     last = spawned(hosts.by_name["alpha"])[-1]
     wait_for(lambda: last in client.flips["alpha"], "the client still receives events")

@@ -11,7 +11,7 @@ import pytest
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.cluster.lease import HOLD_S
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster, now, pause
+from tests.support.live.cluster import LiveCluster, now, pause
 from tests.support.live.managed import managed
 from tests.support.live.nats_cluster import (
     DIRECTORS,
@@ -42,7 +42,7 @@ def nats_servers(tmp_path: Path) -> Iterator[NatsServers]:
 
 
 @pytest.fixture
-def hosts(tmp_path: Path, nats_servers: NatsServers) -> Iterator[Cluster]:
+def hosts(tmp_path: Path, nats_servers: NatsServers) -> Iterator[LiveCluster]:
     options = f"{OPTIONS}\n{nats_options(nats_servers, ', '.join(DIRECTORS))}"
     with managed(tmp_path, RULES, options, PROGRAMS, names=NAMES) as made:
         for name, host in made.by_name.items():
@@ -54,7 +54,7 @@ def hosts(tmp_path: Path, nats_servers: NatsServers) -> Iterator[Cluster]:
 
 
 def test_flooding_member_causes_no_master_change_or_loss_of_another_host(
-    nats_servers: NatsServers, hosts: Cluster
+    nats_servers: NatsServers, hosts: LiveCluster
 ) -> None:
     observer = Observer(hosts)
     observer.wait_converged()

@@ -20,7 +20,7 @@ import pytest
 from supvisors.bus.nats.server_conf import Role
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.cli.demo.servers import NatsServers
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies
 from tests.support.live.nats_admin import (
@@ -54,7 +54,7 @@ RULES: Final = f"""<root><application name="shop"><start_sequence>1</start_seque
 
 @dataclass(frozen=True)
 class NatsCluster:
-    hosts: Cluster
+    hosts: LiveCluster
     nats_servers: NatsServers
     http: dict[str, Caller]
 

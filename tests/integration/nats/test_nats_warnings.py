@@ -14,7 +14,7 @@ import pytest
 
 from supvisors.cli.demo.servers import NatsServers
 from tests.support.cli.harness import run
-from tests.support.live.cluster import Cluster, cluster
+from tests.support.live.cluster import LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import programs
 from tests.support.live.nats_cluster import ROUND_S
@@ -31,7 +31,7 @@ HINT: Final = (
 
 
 @contextmanager
-def host_on(nats_servers: NatsServers, directory: Path, more: str = "") -> Iterator[Cluster]:
+def host_on(nats_servers: NatsServers, directory: Path, more: str = "") -> Iterator[LiveCluster]:
     """Run one director, and check afterwards that its agent and its program were not restarted."""
     options = f"{nats_options(nats_servers, NAME)}\nlogfile = %(here)s/agent.log\n{more}"
     written = programs({"station": ["radio"]})
@@ -44,7 +44,7 @@ def host_on(nats_servers: NatsServers, directory: Path, more: str = "") -> Itera
         assert (host.agent_pid(), host.info("ntp")["pid"]) == before
 
 
-def wait_reported(hosts: Cluster, pattern: str) -> None:
+def wait_reported(hosts: LiveCluster, pattern: str) -> None:
     """Wait until `supvisors status` shows a warning, then check that events still arrive."""
     wait_for(
         lambda: re.search(pattern, str(hosts.status(NAME)["warnings"])),
@@ -55,7 +55,7 @@ def wait_reported(hosts: Cluster, pattern: str) -> None:
     hosts.cause_events(NAME)
 
 
-def logged(hosts: Cluster, fragment: str) -> int:
+def logged(hosts: LiveCluster, fragment: str) -> int:
     return (hosts.by_name[NAME].directory / "agent.log").read_text().count(fragment)
 
 

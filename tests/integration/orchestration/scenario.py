@@ -22,7 +22,7 @@ from typing import Any, Final, Literal, NamedTuple
 from xmlrpc.client import Fault
 
 from tests.support.expected_failures import WrongOutcomeError
-from tests.support.live.cluster import EVERY_S, Cluster, cluster, now, pause
+from tests.support.live.cluster import EVERY_S, LiveCluster, cluster, now, pause
 from tests.support.live.harness import TIMEOUT_S, alive, wait_for
 from tests.support.live.managed import wait_copies
 from tests.support.live.netkeys import make_keys
@@ -123,7 +123,7 @@ class Scenario:
         background: runs operators' commands that block.
     """
 
-    hosts: Cluster
+    hosts: LiveCluster
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         self._directory = directory

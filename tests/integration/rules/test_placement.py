@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import HOST, Cluster
+from tests.support.live.cluster import HOST, LiveCluster
 from tests.support.live.harness import BASE, wait_for
 from tests.support.live.managed import copies, crash, managed, pid_of, programs, wait_copies
 from tests.support.ports import free_port
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 FACTORY = "supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface\n"
 
 
-class ClassicCluster(Cluster):
+class ClassicCluster(LiveCluster):
     """A cluster whose options are in `[rpcinterface:supvisors]`, with their classic names."""
 
     @cached_property
@@ -41,7 +41,9 @@ class ClassicCluster(Cluster):
 
 
 @contextmanager
-def classic(directory: Path, rules: str, written: str, names: Sequence[str]) -> Iterator[Cluster]:
+def classic(
+    directory: Path, rules: str, written: str, names: Sequence[str]
+) -> Iterator[LiveCluster]:
     (directory / "rules.xml").write_text(rules)
     with ExitStack() as stack:
         hosts = ClassicCluster(directory, stack, names, programs=written)
@@ -53,7 +55,7 @@ def classic(directory: Path, rules: str, written: str, names: Sequence[str]) -> 
     assert not left
 
 
-def supvisors(hosts: Cluster, name: str, *arguments: str) -> None:
+def supvisors(hosts: LiveCluster, name: str, *arguments: str) -> None:
     """Run a command on a host, and require that it succeeds."""
     result = run("-c", hosts.by_name[name].conf, *arguments)
     assert result.returncode == 0, result.stdout + result.stderr

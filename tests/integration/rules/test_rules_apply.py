@@ -12,7 +12,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import QUICK, Cluster, cluster
+from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import pid_of, programs, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
@@ -39,7 +39,7 @@ def rules(loading: object, host: str = "beta", comment: str = "") -> str:
     return RULES.format(loading=loading, host=host, comment=comment)
 
 
-def loading(hosts: Cluster, name: str) -> int | None:
+def loading(hosts: LiveCluster, name: str) -> int | None:
     """Return the radio's loading in the rules of a host; a member would ask a director."""
     try:
         return int(
@@ -49,7 +49,7 @@ def loading(hosts: Cluster, name: str) -> int | None:
         return None
 
 
-def apply_large_file(hosts: Cluster, caller: str) -> Any:
+def apply_large_file(hosts: LiveCluster, caller: str) -> Any:
     """Preview and apply the first rules with the command line, and return the result."""
     file = hosts.directory / "new.xml"
     # Random text does not compress, so these rules exceed every limit on a single message.

@@ -21,7 +21,7 @@ from supvisors.cli.setup.starter_rules import starter_rules, with_example
 from supvisors.domain.model import CheckKind
 from supvisors.rules import ClusterRules, parse_rules
 from tests.support.cli.harness import run
-from tests.support.live.cluster import EVERY_S, LONG, QUICK, Cluster, cluster
+from tests.support.live.cluster import EVERY_S, LONG, QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.tree import ROOT
 
@@ -156,7 +156,7 @@ class Example:
                 lines += ["startsecs = 0", "autostart = false", "autorestart = false"]
         return "\n".join(lines)
 
-    def cluster(self, directory: Path) -> AbstractContextManager[Cluster]:
+    def cluster(self, directory: Path) -> AbstractContextManager[LiveCluster]:
         (directory / "rules.xml").write_text(_without_network_checks(self.text))
         options = f"{QUICK}\nrules_file = {directory}/rules.xml\nstate_dir = %(here)s/state"
         if labels := sorted(set(re.findall(r"@(\w+)", self.text))):
@@ -164,7 +164,7 @@ class Example:
         return cluster(directory, options=options, programs=self.programs())
 
 
-def listed_by_check(hosts: Cluster) -> dict[str, str]:
+def listed_by_check(hosts: LiveCluster) -> dict[str, str]:
     """Return the programs that `supvisors check` lists, each with its first reason."""
     done = run("check", "--json", hosts.by_name["alpha"].conf)
     assert done.returncode == 0, done.stdout
@@ -172,7 +172,7 @@ def listed_by_check(hosts: Cluster) -> dict[str, str]:
     return {name: gap["reason"] for gap in reversed(gaps) for name in gap["processes"]}
 
 
-def running(hosts: Cluster, names: list[str]) -> dict[str, list[str]]:
+def running(hosts: LiveCluster, names: list[str]) -> dict[str, list[str]]:
     """Return the hosts of each running program, as these hosts' supervisords report them."""
     found: dict[str, list[str]] = {}
     for name in names:
@@ -182,7 +182,7 @@ def running(hosts: Cluster, names: list[str]) -> dict[str, list[str]]:
     return found
 
 
-def settle(hosts: Cluster, names: list[str], expected: set[str]) -> dict[str, list[str]]:
+def settle(hosts: LiveCluster, names: list[str], expected: set[str]) -> dict[str, list[str]]:
     """Wait until the expected programs run and the master has nothing more to do."""
 
     def is_settled() -> bool:
@@ -199,7 +199,7 @@ def settle(hosts: Cluster, names: list[str], expected: set[str]) -> dict[str, li
     return running(hosts, names)
 
 
-def start_everything(hosts: Cluster, example: Example) -> dict[str, list[str]]:
+def start_everything(hosts: LiveCluster, example: Example) -> dict[str, list[str]]:
     """Start the hosts, and by hand the programs that the example does not start automatically."""
     hosts.start()
     rpc = hosts.by_name["alpha"].rpc().supvisors
@@ -215,7 +215,7 @@ def start_everything(hosts: Cluster, example: Example) -> dict[str, list[str]]:
     return settle(hosts, list(HOSTS), example.services)
 
 
-def kill(hosts: Cluster, name: str, expected: set[str]) -> dict[str, list[str]]:
+def kill(hosts: LiveCluster, name: str, expected: set[str]) -> dict[str, list[str]]:
     hosts.kill_host(name)
     others = hosts.others(name)
     hosts.wait_address(name, "SILENT", *others)

@@ -11,7 +11,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import EVERY_S, HOST, QUICK, Cluster, cluster
+from tests.support.live.cluster import EVERY_S, HOST, QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.topologies import run, warnings
 from tests.support.ports import internal_port
@@ -37,7 +37,7 @@ def rules(elements: str, program: str = "radio") -> str:
 
 
 @contextmanager
-def started(directory: Path, text: str, options: str = "", count: int = 3) -> Iterator[Cluster]:
+def started(directory: Path, text: str, options: str = "", count: int = 3) -> Iterator[LiveCluster]:
     options += f"\n{QUICK}\nrules_file = %(here)s/rules.xml\nstate_dir = %(here)s/state"
     names = ("alpha", "beta", "gamma")[:count]
     with cluster(directory, names=names, options=options, programs=PROGRAMS) as hosts:
@@ -47,7 +47,7 @@ def started(directory: Path, text: str, options: str = "", count: int = 3) -> It
         yield hosts
 
 
-def assert_rejected(hosts: Cluster, text: str, error: str, *, by_api: bool = True) -> None:
+def assert_rejected(hosts: LiveCluster, text: str, error: str, *, by_api: bool = True) -> None:
     """Assert that every entry point of alpha rejects the rules with this error."""
     alpha = hosts.by_name["alpha"]
     digests = hosts.status("alpha")["rules"]
@@ -72,7 +72,7 @@ def assert_rejected(hosts: Cluster, text: str, error: str, *, by_api: bool = Tru
     assert hosts.status("alpha")["rules"] == digests
 
 
-def wait_warning(hosts: Cluster, text: str) -> None:
+def wait_warning(hosts: LiveCluster, text: str) -> None:
     wait_for(lambda: text in warnings(hosts, "beta"), hosts.logs, every_s=EVERY_S)
 
 

@@ -19,7 +19,7 @@ from supvisors.core.protocol.inputs import BusInput, HeartbeatReceived, PeerSnap
 from supvisors.core.protocol.messages import Heartbeat, Vote
 from supvisors.domain.model import SupvisorsState
 from supvisors.system.log import Log
-from tests.support.live.cluster import QUICK, Cluster, now
+from tests.support.live.cluster import QUICK, LiveCluster, now
 from tests.support.live.harness import alive
 from tests.support.live.managed import managed, programs, wait_copies
 
@@ -69,7 +69,7 @@ def test_peer_that_falsely_claims_to_be_master_cannot_shut_down_the_cluster(tmp_
             assert alive(hosts.by_name[name].pid)
 
 
-async def claim_and_end(hosts: Cluster) -> None:
+async def claim_and_end(hosts: LiveCluster) -> None:
     """Join as gamma, then claim to be the master and announce a shutdown of the cluster."""
     own, *peers = (Endpoint(n, "127.0.0.1", hosts.port(n)) for n in ("gamma", "alpha", "beta"))
     received: dict[str, Heartbeat] = {}

@@ -9,20 +9,20 @@ import pytest
 from supvisors.cli.commands.key_files import export, import_keys
 from supvisors.cli.commands.rotate import rotate
 from supvisors.keys import KeyStore
-from tests.support.live.cluster import QUICK, Cluster, cluster, now
+from tests.support.live.cluster import QUICK, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
 pytestmark = pytest.mark.slow
 
 
-def store(hosts: Cluster, name: str) -> KeyStore:
+def store(hosts: LiveCluster, name: str) -> KeyStore:
     return KeyStore(str(hosts.directory / name / "state"))
 
 
 class Operator:
     """Calls the commands here, as starting each as a program would take most of the time."""
 
-    def __init__(self, hosts: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+    def __init__(self, hosts: LiveCluster, capsys: pytest.CaptureFixture[str]) -> None:
         self._hosts = hosts
         self._capsys = capsys
 

@@ -16,7 +16,7 @@ from supvisors.domain.runs import PROGRAMS_MAX
 from supvisors.storage.record_file import REPORTS, StateFile
 from supvisors.storage.table_file import TableFile
 from tests.support.cli.harness import run
-from tests.support.live.cluster import EVERY_S, QUICK, Cluster
+from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, programs, wait_copies
 from tests.support.ports import free_port
@@ -33,7 +33,7 @@ IDLE = "command = cat\nautostart = false\nstdout_logfile = NONE\nstderr_logfile 
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[Cluster]:
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
     """A director with an HTTP server, and a member that runs `shop:db`."""
     options = f"{QUICK}\ncluster = star\ndirectors = d1"
     with managed(tmp_path, RULES, options, programs({"shop": ("db",)}), names=NAMES) as made:
@@ -43,7 +43,7 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
         yield made
 
 
-def add_group(hosts: Cluster, name: str, lines: str = "") -> None:
+def add_group(hosts: LiveCluster, name: str, lines: str = "") -> None:
     """Add a program to the running supervisord of the member."""
     member = hosts.by_name["m1"]
     member.conf.write_text(f"{member.conf.read_text()}\n[program:{name}]\n{IDLE}{lines}\n")
@@ -51,7 +51,7 @@ def add_group(hosts: Cluster, name: str, lines: str = "") -> None:
     member.rpc().supervisor.addProcessGroup(name)
 
 
-def test_commands_work_when_a_name_has_a_control_character(hosts: Cluster) -> None:
+def test_commands_work_when_a_name_has_a_control_character(hosts: LiveCluster) -> None:
     member = hosts.by_name["m1"]
     member.stop()
     text = member.conf.read_text().replace("programs = db", "programs = db, odd")
@@ -72,7 +72,7 @@ def test_commands_work_when_a_name_has_a_control_character(hosts: Cluster) -> No
     )
 
 
-def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: Cluster) -> None:
+def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: LiveCluster) -> None:
     add_group(hosts, "odd", f"process_name = {'x' * 1001}")
 
     def warnings(name: str) -> str:
@@ -94,7 +94,7 @@ def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: Clus
     assert copies(hosts, "shop:db") == []
 
 
-def test_director_starts_with_invalid_values_of_a_member_on_disk(hosts: Cluster) -> None:
+def test_director_starts_with_invalid_values_of_a_member_on_disk(hosts: LiveCluster) -> None:
     director = hosts.by_name["d1"]
     director.stop()
     hosts.kill_host("m1")

@@ -19,7 +19,7 @@ import supvisors
 from supvisors.cli.commands import fleet
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import run
-from tests.support.live.cluster import EVERY_S, LONG, Cluster, now
+from tests.support.live.cluster import EVERY_S, LONG, LiveCluster, now
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import changes, managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
@@ -48,7 +48,7 @@ MAIL: Final = "\n[program:mail]\ncommand = sleep 1000\nstartsecs = 0\n"
 
 
 @pytest.fixture(params=["star", "mesh", "nats"] if LONG else ["star"])
-def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
+def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[LiveCluster]:
     """Alpha is the director. Gamma has a package of its own, whose version a test may change."""
     with ExitStack() as stack:
         options = f"cluster = {request.param}\ndirectors = alpha"
@@ -63,7 +63,7 @@ def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
         yield hosts
 
 
-def test_one_host_rereads_checks_and_updates_the_whole_cluster(hosts: Cluster) -> None:
+def test_one_host_rereads_checks_and_updates_the_whole_cluster(hosts: LiveCluster) -> None:
     for step in (
         reread_changes_nothing,
         an_error_on_one_host_blocks_the_update,
@@ -82,7 +82,7 @@ def test_one_host_rereads_checks_and_updates_the_whole_cluster(hosts: Cluster) -
 
 
 def run_command(
-    hosts: Cluster, command: Callable[..., int], at: str = "alpha", **options: Any
+    hosts: LiveCluster, command: Callable[..., int], at: str = "alpha", **options: Any
 ) -> str:
     """Run a `cluster` subcommand; return its output, followed by its error or exit status."""
     if command is fleet.update:
@@ -95,7 +95,7 @@ def run_command(
     return out.getvalue()
 
 
-def write(hosts: Cluster, written: str, *names: str, options: str | None = None) -> None:
+def write(hosts: LiveCluster, written: str, *names: str, options: str | None = None) -> None:
     hosts.programs = written
     for name in names or hosts.names:
         hosts.write(name, hosts.names, options)
@@ -105,14 +105,14 @@ def shop(lines: str, command: str = "sleep 1000") -> str:
     return programs(SHOP, {"web": command}, {"web": lines}) + MAIL
 
 
-def begin(hosts: Cluster, name: str) -> str:
+def begin(hosts: LiveCluster, name: str) -> str:
     rpc = hosts.by_name["alpha"].rpc().supvisors
     digest: str = rpc.reread_configuration(name)["digest"]
     rpc.update_groups(name, digest)
     return digest
 
 
-def wait_asked(hosts: Cluster, name: str) -> None:
+def wait_asked(hosts: LiveCluster, name: str) -> None:
     def answers() -> object:
         with suppress(Fault):
             return hosts.by_name["alpha"].rpc().supvisors.get_update(name)
@@ -121,7 +121,7 @@ def wait_asked(hosts: Cluster, name: str) -> None:
     wait_for(answers, hosts.logs, every_s=EVERY_S)
 
 
-def reread_changes_nothing(hosts: Cluster) -> None:
+def reread_changes_nothing(hosts: LiveCluster) -> None:
     before = [host.states() for host in hosts.by_name.values()]
     write(hosts, shop("stopwaitsecs = 9"))
     write(hosts, programs({}) + MAIL, "gamma")
@@ -133,7 +133,7 @@ def reread_changes_nothing(hosts: Cluster) -> None:
     assert [host.states().keys() for host in hosts.by_name.values()] == [s.keys() for s in before]
 
 
-def an_error_on_one_host_blocks_the_update(hosts: Cluster) -> None:
+def an_error_on_one_host_blocks_the_update(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = soon"), "beta")
     output = run_command(hosts, fleet.update, yes=True)
     assert "beta:\n  failed: " in output
@@ -148,7 +148,7 @@ def an_error_on_one_host_blocks_the_update(hosts: Cluster) -> None:
     assert f"{hosts.by_name['beta'].conf}:" in found["beta"]["findings"][0]["text"]
 
 
-def a_change_after_the_preview_is_rejected(hosts: Cluster) -> None:
+def a_change_after_the_preview_is_rejected(hosts: LiveCluster) -> None:
     rpc = hosts.by_name["alpha"].rpc().supvisors
     write(hosts, shop("stopwaitsecs = 8"), "beta")
     shown = rpc.reread_configuration("beta")
@@ -158,7 +158,7 @@ def a_change_after_the_preview_is_rejected(hosts: Cluster) -> None:
     assert "mail:mail" not in hosts.by_name["beta"].states()
 
 
-def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
+def the_hosts_are_updated_in_turn(hosts: LiveCluster) -> None:
     """Check that programs stopped by the update start again, unlike manually stopped ones."""
     hosts.by_name["alpha"].rpc().supvisors.stop_process("shop:db", True)
     wait_copies(hosts, "shop:db", [])
@@ -185,7 +185,7 @@ def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
     )
 
 
-def a_member_cannot_update_other_hosts(hosts: Cluster) -> None:
+def a_member_cannot_update_other_hosts(hosts: LiveCluster) -> None:
     output = run_command(hosts, fleet.update, "beta", yes=True)
     assert output.startswith("beta:\n  no group to update\n")
     assert "nothing was updated due to errors on alpha, gamma" in output
@@ -194,7 +194,7 @@ def a_member_cannot_update_other_hosts(hosts: Cluster) -> None:
     assert ("only from the directors" if is_mesh else "beta is not allowed to send") in output
 
 
-def the_agent_is_not_updated(hosts: Cluster) -> None:
+def the_agent_is_not_updated(hosts: LiveCluster) -> None:
     alpha = hosts.by_name["alpha"]
     pid = alpha.agent_pid()
     usual = shop("stopwaitsecs = 9")
@@ -211,7 +211,7 @@ def the_agent_is_not_updated(hosts: Cluster) -> None:
     write(hosts, usual, "alpha")
 
 
-def a_failing_program_stops_the_update(hosts: Cluster) -> None:
+def a_failing_program_stops_the_update(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
     output = run_command(hosts, fleet.update, yes=True)
     assert "alpha: failed: bad:bad is FATAL" in output
@@ -222,7 +222,7 @@ def a_failing_program_stops_the_update(hosts: Cluster) -> None:
     assert "bad:bad" not in hosts.by_name["beta"].states()
 
 
-def a_crash_loop_stops_the_update_and_its_retry(hosts: Cluster) -> None:
+def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
     crashing = "command = sh -c 'sleep 0.3; exit 1'\nstartsecs = 0"
     write(hosts, shop("stopwaitsecs = 9") + f"[program:bad]\n{crashing}")
     for _attempt in range(2):
@@ -242,11 +242,11 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: Cluster) -> None:
     assert "and is not running" in run_command(hosts, fleet.update, yes=True)
 
 
-def has_crash_loop_warning(hosts: Cluster, name: str) -> bool:
+def has_crash_loop_warning(hosts: LiveCluster, name: str) -> bool:
     return any("bad:bad is in a crash loop" in each for each in hosts.status(name)["warnings"])
 
 
-def slow_stop(hosts: Cluster, lines: str) -> LiveHost:
+def slow_stop(hosts: LiveCluster, lines: str) -> LiveHost:
     """Change the group of beta, whose update will wait for the end of `shop:web`."""
     beta = hosts.by_name["beta"]
     beta.wait_output("shop:web", "deaf")
@@ -254,7 +254,7 @@ def slow_stop(hosts: Cluster, lines: str) -> LiveHost:
     return beta
 
 
-def an_update_outlives_the_agent(hosts: Cluster) -> None:
+def an_update_outlives_the_agent(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 30", SLOW), "beta")
     begin(hosts, "beta")
     wait_for(lambda: hosts.by_name["alpha"].rpc().supvisors.get_update("beta")["done"])
@@ -271,7 +271,7 @@ def an_update_outlives_the_agent(hosts: Cluster) -> None:
     assert pid_of(hosts, "shop:web", "beta") != old
 
 
-def a_reload_meets_an_update(hosts: Cluster) -> None:
+def a_reload_meets_an_update(hosts: LiveCluster) -> None:
     """Check that a stop begun by the update is not treated as manual after a reload."""
     beta = slow_stop(hosts, "stopwaitsecs = 32")
     begin(hosts, "beta")
@@ -285,7 +285,7 @@ def a_reload_meets_an_update(hosts: Cluster) -> None:
     assert hosts.by_name["alpha"].rpc().supvisors.get_update("beta")["digest"] == ""
 
 
-def a_host_does_not_answer(hosts: Cluster) -> None:
+def a_host_does_not_answer(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9"))
     hosts.signal_supervisord("gamma", signal.SIGSTOP)
     try:
@@ -304,7 +304,7 @@ def a_host_does_not_answer(hosts: Cluster) -> None:
     wait_asked(hosts, "gamma")
 
 
-def a_new_package_requires_a_restart(hosts: Cluster) -> None:
+def a_new_package_requires_a_restart(hosts: LiveCluster) -> None:
     version = supvisors.__version__
     hosts.by_name["gamma"].install("99.0")
     titles, usual, other, status = (

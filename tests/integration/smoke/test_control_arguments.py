@@ -10,7 +10,7 @@ import pytest
 
 from supvisors.core.protocol.records import DesiredState
 from supvisors.storage.table_file import TableFile
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies
 
@@ -32,7 +32,7 @@ RULES: Final = """
 SERVER: Final = "sh -c 'while true; do sleep 1; done' server"
 
 
-def arguments(hosts: Cluster, name: str, namespec: str = "app:server") -> list[str]:
+def arguments(hosts: LiveCluster, name: str, namespec: str = "app:server") -> list[str]:
     """Return what the program was started with on a host, after its own command."""
     path = Path(f"/proc/{pid_of(hosts, namespec, name)}/cmdline")
     # it counts as RUNNING from its fork on, when it is still a copy of supervisord
@@ -40,7 +40,7 @@ def arguments(hosts: Cluster, name: str, namespec: str = "app:server") -> list[s
     return path.read_bytes().decode().rstrip("\0").partition("\0server")[2].split("\0")[1:]
 
 
-def stored_arguments(hosts: Cluster, name: str) -> dict[str, str]:
+def stored_arguments(hosts: LiveCluster, name: str) -> dict[str, str]:
     """Return the extra arguments that a host has on its disk, by namespec."""
     saved = TableFile(str(hosts.by_name[name].directory / "state")).load()
     desired = (each for each in saved.table.records if isinstance(each, DesiredState))

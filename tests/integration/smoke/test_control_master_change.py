@@ -8,7 +8,7 @@ from typing import Final
 
 import pytest
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import changes, copies, managed, programs, wait_changes, wait_copies
 
@@ -57,13 +57,13 @@ def test_application_start_continues_after_the_master_is_lost(tmp_path: Path) ->
         a_loader_outlives_the_master(hosts, operator, filled)
 
 
-def start(hosts: Cluster, operator: ThreadPoolExecutor, application: str) -> Future[bool]:
+def start(hosts: LiveCluster, operator: ThreadPoolExecutor, application: str) -> Future[bool]:
     """Let an operator at gamma start an application, and wait for it."""
     rpc = hosts.by_name["gamma"].rpc().supvisors
     return operator.submit(rpc.start_application, "CONFIG", application, True)
 
 
-def lose_master(hosts: Cluster) -> list[str]:
+def lose_master(hosts: LiveCluster) -> list[str]:
     """Kill the master's host, wait for the next master, and return the remaining hosts."""
     master = hosts.status("gamma")["master"]
     hosts.kill_host(master)
@@ -73,7 +73,7 @@ def lose_master(hosts: Cluster) -> list[str]:
 
 
 def a_loader_is_lost_with_the_master(
-    hosts: Cluster, operator: ThreadPoolExecutor, loaded: Path
+    hosts: LiveCluster, operator: ThreadPoolExecutor, loaded: Path
 ) -> None:
     response = start(hosts, operator, "app")
     wait_copies(hosts, "app:load", ["alpha"])
@@ -86,7 +86,7 @@ def a_loader_is_lost_with_the_master(
 
 
 def a_loader_outlives_the_master(
-    hosts: Cluster, operator: ThreadPoolExecutor, filled: Path
+    hosts: LiveCluster, operator: ThreadPoolExecutor, filled: Path
 ) -> None:
     begin = now()
     response = start(hosts, operator, "depot")

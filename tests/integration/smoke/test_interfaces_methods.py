@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.support.live.cluster import EVERY_S, Cluster, now
+from tests.support.live.cluster import EVERY_S, LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.interfaces import (
     Call,
@@ -25,7 +25,7 @@ IDLE: Final = "other:idle"
 
 
 @pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     """Three hosts; beta is asked, alpha is the master."""
     with command_test_cluster(tmp_path_factory.mktemp("methods")) as hosts:
         hosts.start()
@@ -82,7 +82,7 @@ INFORMS: Final = [
 @pytest.mark.parametrize("interface", Interface)
 @pytest.mark.parametrize(("call", "text"), INFORMS, ids=[call.method for call, _ in INFORMS])
 def test_query_returns_its_result_through_each_interface(
-    hosts: Cluster, interface: Interface, call: Call, text: str
+    hosts: LiveCluster, interface: Interface, call: Call, text: str
 ) -> None:
     outcome = through(interface, hosts.by_name["beta"], call)
     assert outcome.is_done, outcome.text
@@ -91,7 +91,7 @@ def test_query_returns_its_result_through_each_interface(
 
 # --- control commands ----------------------------------------------------------------------
 
-Check = Callable[[Cluster], object]
+Check = Callable[[LiveCluster], object]
 
 
 @dataclass(frozen=True)
@@ -115,11 +115,11 @@ def runs(where: str) -> Check:
     return lambda hosts: wait_copies(hosts, IDLE, [where])
 
 
-def rests(hosts: Cluster) -> None:
+def rests(hosts: LiveCluster) -> None:
     wait_copies(hosts, IDLE, [])
 
 
-def started(hosts: Cluster) -> None:
+def started(hosts: LiveCluster) -> None:
     """Have `IDLE` run on alpha alone."""
     if copies(hosts, IDLE) != ["alpha"]:
         stopped(hosts)
@@ -127,13 +127,13 @@ def started(hosts: Cluster) -> None:
     wait_copies(hosts, IDLE, ["alpha"])
 
 
-def stopped(hosts: Cluster) -> None:
+def stopped(hosts: LiveCluster) -> None:
     call_ignoring_fault(hosts.by_name["beta"], "enable", IDLE)
     call_ignoring_fault(hosts.by_name["beta"], "stop_process", IDLE, True)
     rests(hosts)
 
 
-def doubled(hosts: Cluster) -> None:
+def doubled(hosts: LiveCluster) -> None:
     started(hosts)
     begin = now()
     hosts.by_name["gamma"].rpc().supervisor.startProcess(IDLE)
@@ -141,7 +141,7 @@ def doubled(hosts: Cluster) -> None:
     wait_for(lambda: "CONCILIATION" in hosts.supvisors_states("beta", begin), hosts.logs)
 
 
-def conciliated(hosts: Cluster) -> None:
+def conciliated(hosts: LiveCluster) -> None:
     wait_copies(hosts, IDLE, ["gamma"])
     hosts.wait_operation()
 
@@ -149,7 +149,7 @@ def conciliated(hosts: Cluster) -> None:
 def wanted(kind: str, name: str, wanted: str) -> Check:
     """Return a check that all agents have this intent, or none if it is `auto`."""
 
-    def known(hosts: Cluster, host: str) -> bool:
+    def known(hosts: LiveCluster, host: str) -> bool:
         intents: list[dict[str, Any]] = hosts.status(host)["intents"]
         found = {(i["kind"], i["name"]): i["wanted"] for i in intents}
         return bool(found.get((kind, name), "auto") == wanted)
@@ -163,24 +163,24 @@ def asked(method: str, *params: object) -> Check:
     return lambda hosts: call_ignoring_fault(hosts.by_name["beta"], method, *params)
 
 
-def fenced(hosts: Cluster) -> None:
+def fenced(hosts: LiveCluster) -> None:
     call_ignoring_fault(hosts.by_name["beta"], "fence", "gamma")
     hosts.wait_address("gamma", "ISOLATED", "alpha", "beta")
     shown(hosts, "ISOLATED")
 
 
-def joined(hosts: Cluster) -> None:
+def joined(hosts: LiveCluster) -> None:
     call_ignoring_fault(hosts.by_name["beta"], "unfence", "gamma")
     shown(hosts, "RUNNING")
 
 
-def gone(hosts: Cluster) -> None:
+def gone(hosts: LiveCluster) -> None:
     begin = now()
     hosts.kill_host("gamma")
     hosts.wait_address("gamma", "SILENT", "alpha", "beta", since=begin)
 
 
-def forgotten(hosts: Cluster) -> None:
+def forgotten(hosts: LiveCluster) -> None:
     """Wait until gamma is marked as absent, then start it and check that the mark is cleared."""
     absent(hosts, ["gamma"])
     hosts.start("gamma")
@@ -189,7 +189,7 @@ def forgotten(hosts: Cluster) -> None:
     absent(hosts, [])
 
 
-def absent(hosts: Cluster, names: list[str]) -> None:
+def absent(hosts: LiveCluster, names: list[str]) -> None:
     """Wait until alpha and beta list exactly these addresses as absent."""
     wait_for(
         lambda: all(hosts.status(name)["absent"] == names for name in ("alpha", "beta")),
@@ -198,7 +198,7 @@ def absent(hosts: Cluster, names: list[str]) -> None:
     )
 
 
-def shown(hosts: Cluster, state: str) -> None:
+def shown(hosts: LiveCluster, state: str) -> None:
     """Wait until alpha and beta show gamma in a state."""
     for name in ("alpha", "beta"):
         wait_for(
@@ -274,7 +274,7 @@ CONTROLS: Final = [
 @pytest.mark.parametrize("interface", Interface)
 @pytest.mark.parametrize("case", CONTROLS, ids=[case.call.method for case in CONTROLS])
 def test_control_command_takes_effect_through_each_interface(
-    hosts: Cluster, interface: Interface, case: Case
+    hosts: LiveCluster, interface: Interface, case: Case
 ) -> None:
     case.given(hosts)
     before = pid_of(hosts, IDLE, "alpha")
@@ -285,7 +285,7 @@ def test_control_command_takes_effect_through_each_interface(
         assert pid_of(hosts, IDLE, "alpha") != before
 
 
-def test_every_rpc_method_is_covered_by_a_live_test(hosts: Cluster) -> None:
+def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
     offered = hosts.by_name["beta"].rpc().system.listMethods()
     methods = {name.removeprefix("supvisors.") for name in offered if name.startswith("supvisors.")}
     tried_here = {call.method for call, _ in INFORMS} | {case.call.method for case in CONTROLS}

@@ -18,7 +18,7 @@ from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.cluster.lease import HOLD_S, TTL_S
 from supvisors.domain.model import ProcessState
 from tests.support.cli.harness import run
-from tests.support.live.cluster import LIMIT_S, LONG, Cluster, now, pause
+from tests.support.live.cluster import LIMIT_S, LONG, LiveCluster, now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, received_bodies
 from tests.support.live.nats_cluster import (
@@ -45,7 +45,7 @@ MEMBER: Final = MEMBERS[0]
 
 @dataclass(frozen=True)
 class NatsCluster:
-    hosts: Cluster
+    hosts: LiveCluster
     nats_servers: NatsServers
     observer: Observer
     probe: NatsProbe

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.cli.top.harness import USER, Terminal, terminal
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import alive, wait_for
 from tests.support.live.managed import copies, managed, pid_of, programs, wait_copies
 
@@ -43,21 +43,21 @@ HEADER = r"● Healthy  ● OPERATION  ★ \w+  3/3 hosts +live  data from alpha
 
 
 @pytest.fixture(scope="module")
-def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     with managed(tmp_path_factory.mktemp("top"), RULES, OPTIONS, PROGRAMS) as hosts:
         hosts.start()
         yield hosts
 
 
 @pytest.fixture(scope="module")
-def top(hosts: Cluster) -> Iterator[Terminal]:
+def top(hosts: LiveCluster) -> Iterator[Terminal]:
     with terminal() as top:
         top.run_top("-c", hosts.by_name["alpha"].conf)
         top.wait(HEADER)
         yield top
 
 
-def start(hosts: Cluster, name: str, host: str) -> None:
+def start(hosts: LiveCluster, name: str, host: str) -> None:
     hosts.by_name[host].rpc().supervisor.startProcess(name)
     hosts.by_name[host].wait_executed()
 
@@ -68,7 +68,7 @@ def close_outcome(top: Terminal, pattern: str) -> None:
     top.wait("q quit", without=pattern)
 
 
-def test_start_restart_and_stop_work_and_record_the_user(hosts: Cluster, top: Terminal) -> None:
+def test_start_restart_and_stop_work_and_record_the_user(hosts: LiveCluster, top: Terminal) -> None:
     top.wait("^  No problems$")
     top.select("shop:web")
     top.press("s", "y")
@@ -97,7 +97,7 @@ def test_start_restart_and_stop_work_and_record_the_user(hosts: Cluster, top: Te
     top.press("Enter")
 
 
-def test_starting_an_application_shows_its_plan(hosts: Cluster, top: Terminal) -> None:
+def test_starting_an_application_shows_its_plan(hosts: LiveCluster, top: Terminal) -> None:
     top.select("batch", "a")
     top.press("s", "y", "gl")
     top.wait(
@@ -115,7 +115,7 @@ def test_starting_an_application_shows_its_plan(hosts: Cluster, top: Terminal) -
     assert not copies(hosts, "batch:second")
 
 
-def test_a_conflict_is_shown_until_it_is_resolved(hosts: Cluster, top: Terminal) -> None:
+def test_a_conflict_is_shown_until_it_is_resolved(hosts: LiveCluster, top: Terminal) -> None:
     start(hosts, "shop:twin", "beta")
     start(hosts, "shop:twin", "gamma")
     top.press("go")
@@ -129,7 +129,7 @@ def test_a_conflict_is_shown_until_it_is_resolved(hosts: Cluster, top: Terminal)
 
 
 def test_confirming_a_stop_for_a_removed_group_affects_no_other_process(
-    hosts: Cluster, top: Terminal
+    hosts: LiveCluster, top: Terminal
 ) -> None:
     start(hosts, "old2:stays", "alpha")
     top.find("p", "old")
@@ -143,7 +143,7 @@ def test_confirming_a_stop_for_a_removed_group_affects_no_other_process(
     assert copies(hosts, "old2:stays") == ["alpha"]
 
 
-def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> None:
+def test_the_tail_shows_any_output_as_text(hosts: LiveCluster, top: Terminal) -> None:
     start(hosts, "shop:talker", "beta")
     wait_copies(hosts, "shop:talker", ["beta"])
     log = hosts.by_name["beta"].directory / "talker.log"
@@ -162,7 +162,7 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
     top.wait("stderr on beta")
 
 
-def test_commands_are_not_sent_when_conf_and_port_name_different_agents(hosts: Cluster) -> None:
+def test_commands_are_not_sent_when_conf_and_port_name_different_agents(hosts: LiveCluster) -> None:
     with terminal() as top:
         top.run_top("-c", hosts.by_name["alpha"].conf, "--port", hosts.by_name["beta"].event_port)
         top.wait(r"★ \?.* live", "warnings are not available")
@@ -176,7 +176,7 @@ def test_commands_are_not_sent_when_conf_and_port_name_different_agents(hosts: C
 
 
 def test_usage_is_shown_and_sorted_and_follows_a_moved_process(
-    hosts: Cluster, top: Terminal
+    hosts: LiveCluster, top: Terminal
 ) -> None:
     start(hosts, "shop:twin", "beta")
     top.find("p", "shop:")
@@ -199,7 +199,7 @@ def test_usage_is_shown_and_sorted_and_follows_a_moved_process(
     top.wait(r"beta +● RUNNING .* % +\d+ +\d+ %")
 
 
-def test_shows_a_stopped_agent_and_then_a_lost_host(hosts: Cluster, top: Terminal) -> None:
+def test_shows_a_stopped_agent_and_then_a_lost_host(hosts: LiveCluster, top: Terminal) -> None:
     start(hosts, "shop:far", "gamma")
     top.select("shop:far")
     top.wait(r"▸ shop:far +● RUNNING +gamma +\d")

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.support.live.cluster import Cluster, pause
+from tests.support.live.cluster import LiveCluster, pause
 from tests.support.live.harness import serving, wait_for
 from tests.support.live.managed import copies, programs, wait_copies
 from tests.support.live.topologies import in_topology, run, wait_digest
@@ -43,7 +43,7 @@ def written(directory: Path) -> str:
     return programs({"shop": ("migrate", "db", "cache"), "tools": ("report", *TOOLS)}, jobs, lines)
 
 
-def running(hosts: Cluster) -> dict[tuple[str, str], int]:
+def running(hosts: LiveCluster) -> dict[tuple[str, str], int]:
     """Return the PID of each running process of the two applications, by name and host."""
     return {
         (info["name"], host): info["pid"]
@@ -53,7 +53,7 @@ def running(hosts: Cluster) -> dict[tuple[str, str], int]:
     }
 
 
-def operate(hosts: Cluster, file: Path) -> str:
+def operate(hosts: LiveCluster, file: Path) -> str:
     """Give commands before and after a backup, and return the digest of the rules."""
     api: Any = hosts.by_name["alpha"].rpc().supvisors
     digest: str = api.apply_rules(RULES)["digest"]
@@ -74,7 +74,7 @@ def operate(hosts: Cluster, file: Path) -> str:
     return digest
 
 
-def lose_state(hosts: Cluster) -> None:
+def lose_state(hosts: LiveCluster) -> None:
     """Delete every state directory while the programs keep running."""
     for host in hosts.by_name.values():
         host.ctl("stop", "supvisors")
@@ -84,13 +84,13 @@ def lose_state(hosts: Cluster) -> None:
     hosts.wait_operation()
 
 
-def restore(hosts: Cluster, file: Path) -> str:
+def restore(hosts: LiveCluster, file: Path) -> str:
     done = run(hosts, "beta", "cluster", "restore", file, "--yes")
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
-def intents(hosts: Cluster) -> dict[str, str]:
+def intents(hosts: LiveCluster) -> dict[str, str]:
     return {each["name"]: each["wanted"] for each in hosts.status("alpha")["intents"]}
 
 

@@ -15,7 +15,7 @@ from supvisors.cli.commands import roster
 from supvisors.cli.commands.init import init
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import RPC
-from tests.support.live.cluster import EVERY_S, HOST, QUICK, Cluster, cluster
+from tests.support.live.cluster import EVERY_S, HOST, QUICK, LiveCluster, cluster
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.managed import managed, programs
 from tests.support.live.nats_setup import nats_options, servers
@@ -31,14 +31,14 @@ RULES: Final = """<root><application name="shop"><start_sequence>1</start_sequen
 ALL_BUT_KEYS: Final = ("*.json", "table.bin")
 
 
-def status(hosts: Cluster, name: str) -> dict[str, Any] | None:
+def status(hosts: LiveCluster, name: str) -> dict[str, Any] | None:
     try:
         return hosts.status(name)
     except (OSError, Fault):  # the agent is starting
         return None
 
 
-def wait_together(hosts: Cluster, *names: str) -> None:
+def wait_together(hosts: LiveCluster, *names: str) -> None:
     """Wait until these hosts list exactly each other as RUNNING, and follow one master."""
 
     def shown(name: str) -> tuple[str, set[tuple[str, str]]]:
@@ -55,13 +55,13 @@ def wait_together(hosts: Cluster, *names: str) -> None:
     wait_for(is_together, lambda: f"{[*map(shown, names)]}\n{hosts.logs()}", every_s=EVERY_S)
 
 
-def spawns(hosts: Cluster) -> list[str]:
+def spawns(hosts: LiveCluster) -> list[str]:
     """Return the host of each start of the database so far."""
     logs = {name: host.log() for name, host in hosts.by_name.items()}
     return [name for name, log in logs.items() for _ in range(log.count("spawned: 'db'"))]
 
 
-def run_db_on(hosts: Cluster, name: str) -> None:
+def run_db_on(hosts: LiveCluster, name: str) -> None:
     """Apply the rules, also as the first host's file, and start the database on a host."""
     api = hosts.by_name["alpha"].rpc().supvisors
     api.apply_rules(RULES.replace('name="db">', f'name="db"><addresses>{name}</addresses>'))
@@ -70,7 +70,7 @@ def run_db_on(hosts: Cluster, name: str) -> None:
     (hosts.directory / "alpha" / "supvisors-rules.xml").write_text(RULES)
 
 
-def set_up(hosts: Cluster, name: str, *, is_first: bool, options: str = "") -> None:
+def set_up(hosts: LiveCluster, name: str, *, is_first: bool, options: str = "") -> None:
     """Create a host with plain Supervisor. If `is_first`, run `init` and add the options."""
     (hosts.directory / name).mkdir()
     host = hosts.by_name[name] = LiveHost(hosts.directory / name)
@@ -84,13 +84,13 @@ def set_up(hosts: Cluster, name: str, *, is_first: bool, options: str = "") -> N
         host.conf.write_text(host.conf.read_text().replace("[supvisors]\n", section))
 
 
-def join(hosts: Cluster, name: str, at: str) -> None:
+def join(hosts: LiveCluster, name: str, at: str) -> None:
     line = hosts.by_name[at].rpc().supvisors.invite(5, name)
     roster.join(line, place=hosts.places[name], conf=str(hosts.by_name[name].conf))
 
 
 @contextmanager
-def joined(directory: Path, *names: str, options: str = "") -> Iterator[Cluster]:
+def joined(directory: Path, *names: str, options: str = "") -> Iterator[LiveCluster]:
     """Run `init` on alpha, and let these hosts join it.
 
     Args:
@@ -107,13 +107,13 @@ def joined(directory: Path, *names: str, options: str = "") -> Iterator[Cluster]
         yield hosts
 
 
-def state_dir(hosts: Cluster, name: str) -> Path:
+def state_dir(hosts: LiveCluster, name: str) -> Path:
     (lock,) = (hosts.directory / name).rglob("lock")
     return lock.parent
 
 
 @contextmanager
-def agent_stopped(hosts: Cluster, name: str) -> Iterator[Path]:
+def agent_stopped(hosts: LiveCluster, name: str) -> Iterator[Path]:
     """Stop a host's agent, yield its `state_dir`, and start the agent again."""
     supervisor = hosts.by_name[name].rpc().supervisor
     supervisor.stopProcess("supvisors")
@@ -121,7 +121,9 @@ def agent_stopped(hosts: Cluster, name: str) -> Iterator[Path]:
     supervisor.startProcess("supvisors", False)
 
 
-def lose(hosts: Cluster, name: str, patterns: Sequence[str], content: bytes | None = None) -> None:
+def lose(
+    hosts: LiveCluster, name: str, patterns: Sequence[str], content: bytes | None = None
+) -> None:
     """Restart a host's agent without some files, or with `content` in them."""
     with agent_stopped(hosts, name) as directory:
         for pattern in patterns:
@@ -131,7 +133,7 @@ def lose(hosts: Cluster, name: str, patterns: Sequence[str], content: bytes | No
                 path.unlink() if content is None else path.write_bytes(content)
 
 
-def wait_for_hint(hosts: Cluster, name: str) -> None:
+def wait_for_hint(hosts: LiveCluster, name: str) -> None:
     """Wait until a host reports its lost roster, after the time for an election has passed."""
 
     def has_given_up() -> bool:

@@ -12,7 +12,7 @@ import pytest
 
 from supvisors.web.feed.samples import BACKGROUND_PERIODS
 from tests.support.cli.harness import COMMAND, run
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import changes, crash, managed, programs, wait_copies
 from tests.support.web.harness import Host, Receiver, receiving, running, until
@@ -45,7 +45,7 @@ WRITTEN = programs(
 
 @dataclass
 class HttpCluster:
-    cluster: Cluster
+    cluster: LiveCluster
     hosts: dict[str, Host]
     server: Receiver
 

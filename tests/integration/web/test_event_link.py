@@ -16,18 +16,18 @@ MESSAGE_BYTES = 50_000
 
 def test_large_events_stay_in_the_agent_while_the_reader_is_slow() -> None:
     async def run() -> None:
-        with publisher_harness() as it:
-            link = EventLink(it.clients, Synchroniser("slow"), Log(), 100_000)
-            link.connect(it.port_number)
+        with publisher_harness() as publisher:
+            link = EventLink(publisher.clients, Synchroniser("slow"), Log(), 100_000)
+            link.connect(publisher.port_number)
             try:
-                it.until_wanted(HEARTBEAT_TOPIC)
+                publisher.until_wanted(HEARTBEAT_TOPIC)
                 for number in range(MESSAGE_COUNT):
-                    it.port.send((HEARTBEAT_TOPIC, bytes(MESSAGE_BYTES)))
-                    it.run_once()
+                    publisher.port.send((HEARTBEAT_TOPIC, bytes(MESSAGE_BYTES)))
+                    publisher.run_once()
                     await asyncio.sleep(0.001)  # ZeroMQ's thread has time to receive it
                     if number % 100 == 0:
                         link.read_now()
-                    if it.port._queued_bytes > 200 * MESSAGE_BYTES:
+                    if publisher.port._queued_bytes > 200 * MESSAGE_BYTES:
                         break
                 assert number < MESSAGE_COUNT // 2
             finally:

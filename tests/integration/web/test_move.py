@@ -11,7 +11,7 @@ import pytest
 
 from supvisors.web.feed.messages import parse_id
 from supvisors.web.feed.place import MARKS_MAX, Place
-from tests.support.live.cluster import QUICK, Cluster, cluster
+from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.web.harness import Host, until
 
 PROGRAMS = """
@@ -23,7 +23,7 @@ startsecs = 0
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[tuple[Cluster, Host, Host]]:
+def hosts(tmp_path: Path) -> Iterator[tuple[LiveCluster, Host, Host]]:
     options = f"{QUICK}\nstate_dir = %(here)s/state"
     with cluster(tmp_path, names=("alpha", "beta"), options=options, programs=PROGRAMS) as both:
         servers = {name: Host(supervisord) for name, supervisord in both.by_name.items()}
@@ -44,7 +44,7 @@ def changes(messages: list[Any]) -> list[tuple[str, int]]:
 
 @pytest.mark.slow
 def test_stream_reports_a_frozen_agent_and_resumes_on_another_host(
-    hosts: tuple[Cluster, Host, Host],
+    hosts: tuple[LiveCluster, Host, Host],
 ) -> None:
     both, alpha, beta = hosts
     with alpha.alice.stream("events?header=event") as messages:

@@ -8,7 +8,7 @@ import sys
 import time
 
 from tests.release.drill.audit import Audit
-from tests.release.drill.cluster import Cluster, running_cluster
+from tests.release.drill.cluster import DrillCluster, running_cluster
 from tests.release.drill.events import EVENTS, hang
 from tests.support.runner.requirements import REQUIREMENTS, is_available
 from tests.support.tree import ROOT
@@ -17,7 +17,7 @@ LOGS = ROOT / "build" / "drill"
 ROW = "{:<23} {:<16} {:<7} {:>8} {:>8} {:>8} {:>8}  {}"
 
 
-def run_event(cluster: Cluster, name: str, audit: Audit) -> bool:
+def run_event(cluster: DrillCluster, name: str, audit: Audit) -> bool:
     """Apply one event, print its row of the table, and return whether it has passed.
 
     `audit` is the state of the logs and of the auditor's database before the first event.

@@ -39,7 +39,7 @@ def wait_until(condition: Callable[[], object], what: str | Callable[[], str]) -
     wait_for(condition, what, RECOVERY_S, PERIOD_S)
 
 
-class Cluster:
+class DrillCluster:
     """The hosts and their observer."""
 
     def __init__(self, hosts: Mapping[str, Host], observer: Observer, shared: Path) -> None:
@@ -138,7 +138,7 @@ def _use_fast_setting(first: Host) -> None:
 
 
 @contextmanager
-def running_cluster(*, is_fast: bool) -> Iterator[Cluster]:
+def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
     """Boot new hosts, form a cluster, and apply the rules of the service."""
     root = debian_root("drill", PACKAGES)
     names = ("alpha", "beta", "gamma")
@@ -158,6 +158,6 @@ def running_cluster(*, is_fast: bool) -> Iterator[Cluster]:
         alpha.run("supvisors rules apply /srv/shop/rules.xml --yes")
         observer = Observer(hosts)
         with observer.running():
-            cluster = Cluster(hosts, observer, shared)
+            cluster = DrillCluster(hosts, observer, shared)
             cluster.wait_until_settled()
             yield cluster

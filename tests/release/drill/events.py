@@ -14,7 +14,7 @@ from functools import partial
 
 import psutil
 
-from tests.release.drill.cluster import Cluster, wait_until
+from tests.release.drill.cluster import DrillCluster, wait_until
 from tests.release.drill.observer import UNIT_CGROUP, copies_on
 from tests.support.debian.hosts import Host
 from tests.support.live.cluster import pause
@@ -36,20 +36,20 @@ class Event:
         is_harmless: the event fails if any other program is restarted.
     """
 
-    apply: Callable[[Cluster, Host], None]
-    prepare: Callable[[Cluster], None] = lambda _: None
+    apply: Callable[[DrillCluster, Host], None]
+    prepare: Callable[[DrillCluster], None] = lambda _: None
     faulty: tuple[str, ...] = ()
     is_harmless: bool = False
 
 
-def set_kill_mode(cluster: Cluster, *, mode: str) -> None:
+def set_kill_mode(cluster: DrillCluster, *, mode: str) -> None:
     host = cluster.service_host()
     host.write("/run/systemd/system/supervisor.service.d/kill.conf", f"[Service]\nKillMode={mode}")
     host.run("systemctl daemon-reload")
     assert host.run("systemctl show --value --property KillMode supervisor") == mode
 
 
-def set_role(cluster: Cluster, *, is_master: bool) -> None:
+def set_role(cluster: DrillCluster, *, is_master: bool) -> None:
     """Cause elections until the host of the service is the master, or is a follower."""
     for _ in range(5):
         master = cluster.hosts[cluster.master()]
@@ -59,7 +59,7 @@ def set_role(cluster: Cluster, *, is_master: bool) -> None:
     raise AssertionError("the host of the service did not get the required role")
 
 
-def _replace_master(cluster: Cluster, master: Host) -> None:
+def _replace_master(cluster: DrillCluster, master: Host) -> None:
     master.run("supervisorctl stop supvisors")
     wait_until(lambda: cluster.master(without=master) not in ("", master.name), "an election")
     master.run("supervisorctl start supvisors")
@@ -95,40 +95,40 @@ def _ending(host: Host, program: str) -> Iterator[int]:
     wait_until(lambda: copy not in copies_on(host), f"the exit of {program}")
 
 
-def poweroff(cluster: Cluster, host: Host) -> None:
+def poweroff(cluster: DrillCluster, host: Host) -> None:
     _shut_down(host)
     cluster.wait_for_service()
     _boot(host)
 
 
-def reboot(_: Cluster, host: Host) -> None:
+def reboot(_: DrillCluster, host: Host) -> None:
     _shut_down(host, "reboot")
     _boot(host)
 
 
-def restart_supervisor(_: Cluster, host: Host) -> None:
+def restart_supervisor(_: DrillCluster, host: Host) -> None:
     host.run("systemctl restart supervisor")
 
 
-def power_cut(cluster: Cluster, host: Host) -> None:
+def power_cut(cluster: DrillCluster, host: Host) -> None:
     host.power_off()
     cluster.wait_for_service()
     _boot(host)
 
 
-def pause_host(_: Cluster, host: Host) -> None:
+def pause_host(_: DrillCluster, host: Host) -> None:
     with _disconnected(host):  # the kernel of a paused machine does not respond either
         (host.cgroup / "cgroup.freeze").write_text("1")
         pause(PAUSE_S)
         (host.cgroup / "cgroup.freeze").write_text("0")
 
 
-def partition(cluster: Cluster, host: Host) -> None:
+def partition(cluster: DrillCluster, host: Host) -> None:
     with _disconnected(host):
         cluster.wait_for_service()
 
 
-def send_signal(_: Cluster, host: Host, *, program: str, number: signal.Signals) -> None:
+def send_signal(_: DrillCluster, host: Host, *, program: str, number: signal.Signals) -> None:
     with _ending(host, program) as pid:
         os.kill(pid, number)
 
@@ -147,14 +147,14 @@ def freeze(host: Host, processes: Iterable[psutil.Process]) -> None:
             (cgroup / "cgroup.procs").write_text(str(process.pid))
 
 
-def hang(_: Cluster, host: Host) -> None:
+def hang(_: DrillCluster, host: Host) -> None:
     """Freeze gunicorn and its worker. Both hold the port, so both must be killed."""
     with _ending(host, "gunicorn") as pid:
         main = psutil.Process(pid)
         freeze(host, [main, *main.children()])
 
 
-def full_disk(cluster: Cluster, host: Host) -> None:
+def full_disk(cluster: DrillCluster, host: Host) -> None:
     """Make the worker crash at its first order after each start, on this host only."""
     with _ending(host, "celery"):
         host.run("ln -sf /dev/full /var/spool/orders")
@@ -162,7 +162,7 @@ def full_disk(cluster: Cluster, host: Host) -> None:
     host.run("rm /var/spool/orders")
 
 
-def redis_outage(cluster: Cluster, host: Host) -> None:
+def redis_outage(cluster: DrillCluster, host: Host) -> None:
     """Kill Redis, and prevent its start on every host. The worker then fails too."""
     for each in cluster.hosts.values():
         each.run("mv /srv/shop/redis.conf /srv/shop/redis.away")
@@ -172,13 +172,13 @@ def redis_outage(cluster: Cluster, host: Host) -> None:
         each.run("mv /srv/shop/redis.away /srv/shop/redis.conf")
 
 
-def kill_mailer_three_times(cluster: Cluster, host: Host) -> None:
+def kill_mailer_three_times(cluster: DrillCluster, host: Host) -> None:
     for _ in range(3):
         host.wait_for("supervisorctl status shop:mailer | grep RUNNING")
         send_signal(cluster, host, program="mailer", number=signal.SIGKILL)
 
 
-def break_everywhere(cluster: Cluster, host: Host, *, program: str) -> None:
+def break_everywhere(cluster: DrillCluster, host: Host, *, program: str) -> None:
     with _ending(host, program):
         for each in cluster.hosts.values():
             each.run(f"touch /run/{program}.fault")
@@ -187,18 +187,18 @@ def break_everywhere(cluster: Cluster, host: Host, *, program: str) -> None:
         each.run(f"rm /run/{program}.fault")
 
 
-def run_one_shot(cluster: Cluster, host: Host) -> None:
+def run_one_shot(cluster: DrillCluster, host: Host) -> None:
     host.run("rm -f /run/warmup && supervisorctl start shop:warmup")
     cluster.wait_for_service()
     assert host.run("cat /run/warmup") == "done", "the one-shot program was repeated"
 
 
-def restart_on_each_host(cluster: Cluster, _: Host) -> None:
+def restart_on_each_host(cluster: DrillCluster, _: Host) -> None:
     for each in cluster.hosts.values():
         each.run("supervisorctl restart shop:mailer")
 
 
-def staged_shutdown(cluster: Cluster, first: Host) -> None:
+def staged_shutdown(cluster: DrillCluster, first: Host) -> None:
     """Shut down all hosts in turn. The first two must then run the service without the last."""
     _shut_down(first)
     cluster.wait_for_service()

@@ -27,7 +27,7 @@ from tests.stress.chaos.program import BROKEN_NAME
 from tests.stress.chaos.workload import PROGRAMS, RULES, supervisor_sections
 from tests.support.checker.history import NEVER, Breakdown, Fault, FaultKind
 from tests.support.disks import Disk
-from tests.support.live.cluster import Cluster, pause
+from tests.support.live.cluster import LiveCluster, pause
 from tests.support.live.harness import alive, wait_for
 from tests.support.live.netns import Net
 from tests.support.tree import ROOT
@@ -53,7 +53,7 @@ class Host:
         breakdowns: the periods in which no program could start.
     """
 
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: LiveCluster, name: str) -> None:
         self.name = name
         self.supervisord = cluster.by_name[name]
         self.clock = clocks.WallClock(self.supervisord.directory)

@@ -40,7 +40,7 @@ from tests.support.checker.history import (
 )
 from tests.support.disks import Disk, mounted_disk
 from tests.support.live.clones import CLONE, booted_clone, wait_for_rejection
-from tests.support.live.cluster import Cluster, pause
+from tests.support.live.cluster import LiveCluster, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.nats_flooder import allowed_subjects, flood
 from tests.support.live.nats_setup import CLUSTER_NAME
@@ -118,7 +118,7 @@ class Testbed:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: LiveCluster,
         layout: Layout,
         monitor: ProcessMonitor,
         net: Net | None = None,

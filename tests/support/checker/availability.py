@@ -18,12 +18,12 @@ from tests.support.checker.health import HEALTH_RESTART_WINDOW_S
 from tests.support.checker.history import Ending, FaultKind, Origin
 from tests.support.checker.no_harm import PEACE_S
 from tests.support.checker.report import Exemption, Property, Report, Violation
-from tests.support.checker.slots import Cluster, Slot
+from tests.support.checker.slots import HistoryView, Slot
 
 _UPDATES: Final = {Ending.UPDATED, Ending.UNFINISHED_UPDATE}
 
 
-def check_availability(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_availability(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check every service in every period in which nothing new happens to the cluster."""
     for start_s, end_s in _steady_periods(cluster):
         moments_s = sorted({start_s, end_s, *_changes_s(cluster, start_s, end_s)})
@@ -32,7 +32,7 @@ def check_availability(cluster: Cluster, causes: Causes, report: Report) -> None
                 _check_service(cluster, causes, slot, moments_s, report)
 
 
-def _steady_periods(cluster: Cluster) -> Iterator[tuple[float, float]]:
+def _steady_periods(cluster: HistoryView) -> Iterator[tuple[float, float]]:
     """Yield the periods between injected events in which a quorum of hosts is up and in contact."""
     history = cluster.history
     events_s = {0.0, cluster.now_s}
@@ -53,7 +53,7 @@ def _steady_periods(cluster: Cluster) -> Iterator[tuple[float, float]]:
             yield start_s, end_s
 
 
-def _changes_s(cluster: Cluster, start_s: float, end_s: float) -> Iterator[float]:
+def _changes_s(cluster: HistoryView, start_s: float, end_s: float) -> Iterator[float]:
     for run in cluster.history.runs:
         times_s = [run.start_s, run.running_s, run.passed_s, run.stopping_s, run.end_s]
         times_s += [at_s for lapse in run.lapses for at_s in (lapse.start_s, lapse.end_s)]
@@ -61,7 +61,7 @@ def _changes_s(cluster: Cluster, start_s: float, end_s: float) -> Iterator[float
 
 
 def _check_service(
-    cluster: Cluster, causes: Causes, slot: Slot, moments_s: list[float], report: Report
+    cluster: HistoryView, causes: Causes, slot: Slot, moments_s: list[float], report: Report
 ) -> None:
     since_s = moments_s[0]
     for at_s, next_s in pairwise(moments_s):
@@ -84,7 +84,7 @@ def _check_service(
             return
 
 
-def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+def _is_owed(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a service is wanted, and nothing that takes precedence applies to it."""
     if not slot.stopped.certainly_cleared(at_s) or slot.may_be_held(at_s):
         return False
@@ -102,7 +102,7 @@ def _is_owed(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
     return not may_be_given_up(cluster, slot, at_s) and not is_held_up(cluster, causes, slot, at_s)
 
 
-def _awaits_slow_stop(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+def _awaits_slow_stop(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a slot waits for its old copy, or for a stop of its own restart or move."""
     runs = [run for each in cluster.members(slot.application) for run in each.alive(at_s)]
     last = slot.last_ended(at_s)
@@ -125,7 +125,7 @@ def _awaits_slow_stop(cluster: Cluster, causes: Causes, slot: Slot, at_s: float)
     return False
 
 
-def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:
+def _usable_hosts(cluster: HistoryView, slot: Slot, at_s: float) -> list[str]:
     """Return the allowed hosts on which a service can work."""
     sick = cluster.sick_hosts(slot, at_s)
     hosts = cluster.fitting_hosts(slot, at_s, sick)
@@ -142,7 +142,9 @@ def _usable_hosts(cluster: Cluster, slot: Slot, at_s: float) -> list[str]:
     return [host for host in homes if host not in sick and cluster.defines(host, slot, at_s)]
 
 
-def _bound_s(cluster: Cluster, slot: Slot, hosts: list[str], since_s: float, at_s: float) -> float:
+def _bound_s(
+    cluster: HistoryView, slot: Slot, hosts: list[str], since_s: float, at_s: float
+) -> float:
     """Return how long the cluster may take. It can find a sick host only by trying that host."""
     bound_s = cluster.settle_s(at_s)
     bound_s += cluster.deadlines.sick_host_s * len(cluster.sick_hosts(slot, at_s))
@@ -152,7 +154,7 @@ def _bound_s(cluster: Cluster, slot: Slot, hosts: list[str], since_s: float, at_
     return bound_s + (HEALTH_RESTART_WINDOW_S if unhealthy.issuperset(hosts) else 0.0)
 
 
-def _peace_s(cluster: Cluster, slot: Slot, hosts: list[str], since_s: float) -> float:
+def _peace_s(cluster: HistoryView, slot: Slot, hosts: list[str], since_s: float) -> float:
     """Return how long an application may stay on a sick host, after it has tried the others."""
     if not (cluster.is_colocated(slot) and cluster.sick_hosts(slot, since_s)):
         return 0.0

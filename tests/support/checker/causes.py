@@ -43,7 +43,7 @@ from tests.support.checker.history import (
     application_of,
 )
 from tests.support.checker.report import Exemption
-from tests.support.checker.slots import RESTART_ACTIONS, Cluster, Slot
+from tests.support.checker.slots import RESTART_ACTIONS, HistoryView, Slot
 
 
 class Kind(Enum):
@@ -110,7 +110,7 @@ class Causes:
         of_stop: by run, the causes that can explain why an agent stopped it.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: HistoryView) -> None:
         self._cluster = cluster
         self._calm_after = cluster.timeline.calm_after
         self.failures = {slot: list(failures_of(cluster, slot)) for slot in cluster.slots}

@@ -22,7 +22,7 @@ from tests.support.checker.ordering import (
 from tests.support.checker.placement import check_placement
 from tests.support.checker.report import Report
 from tests.support.checker.safety import check_causes, check_one_copy, check_stops_hold
-from tests.support.checker.slots import Cluster
+from tests.support.checker.slots import HistoryView
 
 
 def check(history: History, now_s: float) -> Report:
@@ -31,7 +31,7 @@ def check(history: History, now_s: float) -> Report:
     Call this after all faults have ended, apart from hosts that stay down or sick, and again later
     for as long as a violation is open.
     """
-    cluster = Cluster(history, now_s)
+    cluster = HistoryView(history, now_s)
     causes = Causes(cluster)
     report = Report()
     check_causes(cluster, causes, report)

@@ -9,10 +9,10 @@ from tests.support.checker.health import has_requirements_met
 from tests.support.checker.history import NEVER, Action, Command, Ending, Result, Run
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
-from tests.support.checker.slots import RESTART_ACTIONS, Cluster, Slot
+from tests.support.checker.slots import RESTART_ACTIONS, HistoryView, Slot
 
 
-def check_commands(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_commands(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check the response to every command and the work that it promised."""
     for command in cluster.history.commands:
         if command.result is Result.PENDING:
@@ -29,7 +29,7 @@ def check_commands(cluster: Cluster, causes: Causes, report: Report) -> None:
     _check_drains(cluster, causes, report)
 
 
-def _out_of_contact(cluster: Cluster, command: Command, run: Run | None) -> Exemption | None:
+def _out_of_contact(cluster: HistoryView, command: Command, run: Run | None) -> Exemption | None:
     if run is None:
         return None
     if command.action in RESTART_ACTIONS:
@@ -43,7 +43,7 @@ def _out_of_contact(cluster: Cluster, command: Command, run: Run | None) -> Exem
     return Exemption.PARTITION if is_away else None
 
 
-def _unfinished_work(cluster: Cluster, command: Command) -> Iterator[tuple[Run | None, str]]:
+def _unfinished_work(cluster: HistoryView, command: Command) -> Iterator[tuple[Run | None, str]]:
     at_s = command.answered_s
     if command.action is Action.DRAIN:
         if cluster.drained[command.targets[0]].certainly_set(at_s):
@@ -59,7 +59,7 @@ def _unfinished_work(cluster: Cluster, command: Command) -> Iterator[tuple[Run |
             yield from _unfinished_slot(cluster, slot, command)
 
 
-def _is_moving(cluster: Cluster, slot: Slot, run: Run, drain: Command) -> bool:
+def _is_moving(cluster: HistoryView, slot: Slot, run: Run, drain: Command) -> bool:
     """Return whether the replacement of a drained run was still starting at the response."""
     at_s = drain.answered_s
     later = [other for other in slot.runs if other.start_s >= run.end_s]
@@ -72,7 +72,7 @@ def _is_moving(cluster: Cluster, slot: Slot, run: Run, drain: Command) -> bool:
 
 
 def _unfinished_slot(
-    cluster: Cluster, slot: Slot, command: Command
+    cluster: HistoryView, slot: Slot, command: Command
 ) -> Iterator[tuple[Run | None, str]]:
     at_s = command.answered_s
     if command.action is Action.START and slot.rule.single:
@@ -107,7 +107,7 @@ def _unfinished_slot(
             yield run, f"{slot} had not started again"
 
 
-def _exists(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+def _exists(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     """Return whether the rules name a slot's application, or a host has it for a pattern."""
     return not cluster.configuration.has_patterns or any(
         each.program == slot.program and each.start_s <= at_s < each.end_s
@@ -115,7 +115,7 @@ def _exists(cluster: Cluster, slot: Slot, at_s: float) -> bool:
     )
 
 
-def _known_runs(cluster: Cluster, slot: Slot, command: Command) -> list[Run]:
+def _known_runs(cluster: HistoryView, slot: Slot, command: Command) -> list[Run]:
     """Return the runs that were in service, as the master had to know, when a command came."""
     before_s = command.issued_s - cluster.deadlines.message_s
     return [
@@ -132,7 +132,7 @@ def _has_restarted(slot: Slot, command: Command, at_s: float) -> bool:
     return any(run.start_s >= command.issued_s and done_s(run) <= at_s for run in slot.runs)
 
 
-def _is_uncontested(cluster: Cluster, slot: Slot, command: Command, until_s: float) -> bool:
+def _is_uncontested(cluster: HistoryView, slot: Slot, command: Command, until_s: float) -> bool:
     """Return whether no other request may have overridden a command for a slot."""
     is_contested = any(
         write.source is not command
@@ -143,7 +143,7 @@ def _is_uncontested(cluster: Cluster, slot: Slot, command: Command, until_s: flo
     return not is_contested and not slot.may_be_held(command.issued_s, until_s)
 
 
-def _check_restart(cluster: Cluster, causes: Causes, command: Command, report: Report) -> None:
+def _check_restart(cluster: HistoryView, causes: Causes, command: Command, report: Report) -> None:
     slots = [slot for slot in cluster.slots if command in slot.commands]
     if command.result is Result.FAILED and _is_false_failure(cluster, command, slots):
         detail = f"{command} reported a failure, but everything was restarted"
@@ -164,7 +164,7 @@ def _check_restart(cluster: Cluster, causes: Causes, command: Command, report: R
                 report.add(cluster.overdue(Property.COMMANDS, "restart-unfinished", detail))
 
 
-def _may_halt(cluster: Cluster, slot: Slot, command: Command) -> bool:
+def _may_halt(cluster: HistoryView, slot: Slot, command: Command) -> bool:
     """Return whether a slot may have ended a rolling restart by failing to start again."""
     runs = [run for run in slot.runs if run.end_s > command.issued_s]
     is_down = bool(runs) and not slot.alive(cluster.now_s)
@@ -172,7 +172,7 @@ def _may_halt(cluster: Cluster, slot: Slot, command: Command) -> bool:
     return is_down or is_late or any(run.end_s < NEVER == slot.ready_s(run) for run in runs)
 
 
-def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> bool:
+def _is_false_failure(cluster: HistoryView, command: Command, slots: list[Slot]) -> bool:
     """Return whether a restart went perfectly and the host that reported on it could know that."""
     timeline = cluster.timeline
     issued_s = command.issued_s
@@ -210,7 +210,7 @@ def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> 
     return restarted > 0
 
 
-def _check_drains(cluster: Cluster, causes: Causes, report: Report) -> None:
+def _check_drains(cluster: HistoryView, causes: Causes, report: Report) -> None:
     for slot, run in agent_starts(cluster):
         drain = cluster.drained[run.host].certainly_set(run.start_s)
         if (

@@ -32,10 +32,10 @@ from tests.support.checker.history import (
 )
 from tests.support.checker.ordering import is_blocking
 from tests.support.checker.report import Exemption, Property, Report, Violation
-from tests.support.checker.slots import RESTART_ACTIONS, Cluster, Slot
+from tests.support.checker.slots import RESTART_ACTIONS, HistoryView, Slot
 
 
-def check_convergence(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_convergence(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check the state of the cluster at the end of the history."""
     for slot in cluster.slots:
         alive = slot.alive(cluster.now_s)
@@ -49,7 +49,7 @@ def check_convergence(cluster: Cluster, causes: Causes, report: Report) -> None:
     _check_nothing_changes(cluster, report)
 
 
-def _must_conciliate(cluster: Cluster, slot: Slot, copies: list[Run]) -> bool:
+def _must_conciliate(cluster: HistoryView, slot: Slot, copies: list[Run]) -> bool:
     is_set = cluster.configuration.conciliation not in (None, ConciliationStrategy.USER)
     youngest = copies[-1]
     return (
@@ -65,7 +65,9 @@ def _must_conciliate(cluster: Cluster, slot: Slot, copies: list[Run]) -> bool:
     )
 
 
-def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
+def _check_is_rightly_down(
+    cluster: HistoryView, causes: Causes, slot: Slot, report: Report
+) -> None:
     now_s = cluster.now_s
     request = slot.stopped.certainly_cleared(now_s)
     if request is None or slot.may_be_held(now_s):
@@ -91,7 +93,7 @@ def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report:
     report.add(_left_down(cluster, causes, slot, last, request), exemption)
 
 
-def _has_completed_elsewhere(cluster: Cluster, slot: Slot, last: Run) -> bool:
+def _has_completed_elsewhere(cluster: HistoryView, slot: Slot, last: Run) -> bool:
     """Return whether a run only repeated a job that had completed behind a partition."""
     return any(
         run.ending is Ending.COMPLETED
@@ -103,7 +105,7 @@ def _has_completed_elsewhere(cluster: Cluster, slot: Slot, last: Run) -> bool:
 
 
 def _left_down(
-    cluster: Cluster, causes: Causes, slot: Slot, last: Run | None, request: Write
+    cluster: HistoryView, causes: Causes, slot: Slot, last: Run | None, request: Write
 ) -> Violation:
     detail = f"{slot} is down, although it is wanted by {request} and fits on a host"
     if last is None or last.ending is None:
@@ -124,7 +126,7 @@ def _left_down(
     return cluster.overdue(Property.CONVERGENCE, "not-restarted", detail)
 
 
-def _newer_request(cluster: Cluster, slot: Slot, last: Run) -> Write | None:
+def _newer_request(cluster: HistoryView, slot: Slot, last: Run) -> Write | None:
     """Return a successful request that came when the end of the last run was known."""
     known_s = cluster.timeline.calm_after(last.end_s)
     for write in slot.stopped.clearing_writes(cluster.now_s):
@@ -138,7 +140,7 @@ def _newer_request(cluster: Cluster, slot: Slot, last: Run) -> Write | None:
     return None
 
 
-def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -> bool:
+def _needs_replacement(cluster: HistoryView, causes: Causes, slot: Slot, run: Run) -> bool:
     """Return whether the way in which a run ended obliges the cluster to start another at once.
 
     The retries of a service, which have a back-off, belong to the property `availability`.
@@ -172,7 +174,7 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
     return True
 
 
-def _is_updated_in_place(cluster: Cluster, run: Run) -> bool:
+def _is_updated_in_place(cluster: HistoryView, run: Run) -> bool:
     reboot_s = cluster.timeline.next_boot(run.host, run.end_s)
     times_s = [at_s for at_s in updates_s(cluster, run) if run.end_s <= at_s < reboot_s]
     return any(cluster.timeline.is_back(run.host, at_s) for at_s in times_s)
@@ -183,7 +185,7 @@ def _timed_out_hosts(causes: Causes, runs: list[Run]) -> set[str]:
     return {run.host for run, cause in stops if cause.kind is Kind.START_TIMEOUT}
 
 
-def is_held_up(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+def is_held_up(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a failure of another program may keep a slot down."""
     if not has_requirements_met(cluster, causes, slot, at_s):
         return True
@@ -217,12 +219,12 @@ def is_held_up(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> boo
     return False
 
 
-def _can_start(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+def _can_start(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     is_forbidden = slot.stopped.possibly_set(at_s) or slot.may_be_held(at_s)
     return not is_forbidden and bool(cluster.fitting_hosts(slot, at_s))
 
 
-def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+def _is_satisfied(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a required slot certainly blocks nothing at a time."""
     if slot.is_surplus(at_s) and not stops_application(slot):  # scaling does not end a halt
         return True
@@ -238,7 +240,7 @@ def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> 
 
 
 def _check_application_strategy(
-    cluster: Cluster, causes: Causes, failure: Failure, report: Report
+    cluster: HistoryView, causes: Causes, failure: Failure, report: Report
 ) -> None:
     """Check that STOP_APPLICATION and RESTART_APPLICATION have stopped the other programs."""
     slot = failure.slot
@@ -270,7 +272,7 @@ def _check_application_strategy(
                 report.add(cluster.overdue(Property.CONVERGENCE, "strategy-ignored", detail))
 
 
-def _may_be_superseded(cluster: Cluster, slot: Slot, run: Run) -> bool:
+def _may_be_superseded(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     """Return whether a restart or an update may have replaced a run before its failure was seen."""
     reported_s = cluster.reported_s(run, run.end_s)
     return any(at_s <= reported_s for at_s in updates_s(cluster, run)) or any(
@@ -279,7 +281,7 @@ def _may_be_superseded(cluster: Cluster, slot: Slot, run: Run) -> bool:
     )
 
 
-def _is_left_alone(cluster: Cluster, slot: Slot, since_s: float) -> bool:
+def _is_left_alone(cluster: HistoryView, slot: Slot, since_s: float) -> bool:
     """Return whether no operator has touched a slot since a time."""
     writes = slot.stopped.sets + slot.stopped.clears
     return (
@@ -289,7 +291,7 @@ def _is_left_alone(cluster: Cluster, slot: Slot, since_s: float) -> bool:
     )
 
 
-def _check_nothing_changes(cluster: Cluster, report: Report) -> None:
+def _check_nothing_changes(cluster: HistoryView, report: Report) -> None:
     for run in cluster.history.runs:
         times_s = [run.start_s] if run.origin is Origin.AGENT else []
         times_s += [run.stopping_s] if run.ending is Ending.STOPPED_BY_AGENT else []

@@ -9,7 +9,7 @@ from typing import Final
 from supvisors.domain.model import START_ALLOWANCE_S, ConciliationStrategy, RunningFailureStrategy
 from tests.support.checker.history import NEVER, Action, Ending, FaultKind, Origin, Run
 from tests.support.checker.report import Exemption
-from tests.support.checker.slots import Cluster, Slot
+from tests.support.checker.slots import HistoryView, Slot
 
 RESTARTING: Final = (
     RunningFailureStrategy.RESTART_PROCESS,
@@ -37,18 +37,18 @@ class Failure:
     strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
 
 
-def may_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+def may_restart(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     """Return whether a slot may have a restarting strategy when the master sees an event."""
     known_s = cluster.timeline.calm_after(at_s)
     return not cluster.strategies(slot, at_s, known_s).isdisjoint(RESTARTING)
 
 
-def must_restart(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+def must_restart(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     """Return whether a slot has a restarting strategy from a time on."""
     return cluster.strategies(slot, at_s, NEVER).issubset(RESTARTING)
 
 
-def is_new_place(cluster: Cluster, slot: Slot, run: Run) -> bool:
+def is_new_place(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     """Return whether a run's fault may be that of a place to which its application has just moved.
 
     An explicit `required = false` means that the application does without the program anywhere.
@@ -62,7 +62,7 @@ def is_new_place(cluster: Cluster, slot: Slot, run: Run) -> bool:
     )
 
 
-def _arrival_s(cluster: Cluster, slot: Slot, host: str, at_s: float) -> float:
+def _arrival_s(cluster: HistoryView, slot: Slot, host: str, at_s: float) -> float:
     """Return when a slot's application came to a host from another place, or `NEVER`."""
     place = cluster.place(slot, host)
     members = cluster.members(slot.application)
@@ -73,7 +73,7 @@ def _arrival_s(cluster: Cluster, slot: Slot, host: str, at_s: float) -> float:
     return min((each.start_s for each in runs if each.start_s > max(away_s)), default=at_s)
 
 
-def has_worked(cluster: Cluster, slot: Slot, since_s: float, until_s: float) -> bool:
+def has_worked(cluster: HistoryView, slot: Slot, since_s: float, until_s: float) -> bool:
     """Return whether a process that began in a period has worked for `WORKED_S` in that period."""
     needed_s = WORKED_S + cluster.deadlines.message_s
     if check := slot.rule.liveness:  # it takes this long to show that a process does not work
@@ -88,7 +88,7 @@ def has_worked(cluster: Cluster, slot: Slot, since_s: float, until_s: float) -> 
     return False
 
 
-def _was_failing(cluster: Cluster, slot: Slot, moved_s: float) -> bool:
+def _was_failing(cluster: HistoryView, slot: Slot, moved_s: float) -> bool:
     """Return whether a program was known to fail before a move, and no new place was to blame."""
     runs = [run for run in slot.runs if run.start_s < moved_s]
     failed = [
@@ -112,7 +112,7 @@ def _was_failing(cluster: Cluster, slot: Slot, moved_s: float) -> bool:
     )
 
 
-def departures(cluster: Cluster, application: str) -> Iterator[Failure]:
+def departures(cluster: HistoryView, application: str) -> Iterator[Failure]:
     """Yield the failures for which a colocated application may leave its home."""
     for slot in filter(cluster.is_colocated, cluster.members(application)):
         for run in slot.runs:
@@ -122,7 +122,7 @@ def departures(cluster: Cluster, application: str) -> Iterator[Failure]:
                 yield Failure(slot, run, min(run.stopping_s, run.end_s), is_loss=False)
 
 
-def late_arrivals(cluster: Cluster, application: str) -> Iterator[Failure]:
+def late_arrivals(cluster: HistoryView, application: str) -> Iterator[Failure]:
     """Yield the missed readiness deadlines for which an application may leave a new home."""
     for slot in filter(cluster.is_colocated, cluster.members(application)):
         for run in slot.runs:
@@ -132,7 +132,7 @@ def late_arrivals(cluster: Cluster, application: str) -> Iterator[Failure]:
                 yield Failure(slot, run, at_s, is_loss=False)
 
 
-def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
+def failures_of(cluster: HistoryView, slot: Slot) -> Iterator[Failure]:
     """Yield the crashes and losses of a slot, once for each strategy that may apply to them."""
     for failure in _events(cluster, slot):
         known_s = cluster.timeline.calm_after(failure.at_s)
@@ -140,7 +140,7 @@ def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
             yield replace(failure, strategy=strategy)
 
 
-def _events(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
+def _events(cluster: HistoryView, slot: Slot) -> Iterator[Failure]:
     for run in slot.runs:
         if run.ending is Ending.SHUT_DOWN and may_restart(cluster, slot, run.end_s):
             yield Failure(slot, run, min(run.stopping_s, run.end_s), is_loss=True)
@@ -155,7 +155,7 @@ def _events(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
             yield Failure(slot, run, lost_s, True, Exemption.UNREPORTED_END if had_ended else None)
 
 
-def _losses_s(cluster: Cluster, run: Run) -> list[float]:
+def _losses_s(cluster: HistoryView, run: Run) -> list[float]:
     """Return the times at which the master may consider a run lost with its host.
 
     A run that survives one loss, for example in a partition, can be lost again.
@@ -177,7 +177,7 @@ def _losses_s(cluster: Cluster, run: Run) -> list[float]:
     return times_s[:1] + [at_s for at_s in times_s[1:] if at_s <= run.end_s]
 
 
-def rivals(cluster: Cluster, slot: Slot, run: Run) -> list[Run]:
+def rivals(cluster: HistoryView, slot: Slot, run: Run) -> list[Run]:
     """Return the other copies that may have seemed alive when the stop of a run began."""
     calm_after = cluster.timeline.calm_after
     at_s = run.stopping_s
@@ -196,7 +196,7 @@ def rivals(cluster: Cluster, slot: Slot, run: Run) -> list[Run]:
     return [other for other in copies if other.start_s <= at_s <= calm_after(other.end_s)]
 
 
-def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStrategy]:
+def conciliations(cluster: HistoryView, slot: Slot, run: Run) -> set[ConciliationStrategy]:
     """Return the strategies by which the master may have stopped a run as a duplicate."""
     at_s = run.stopping_s
     calm_after = cluster.timeline.calm_after
@@ -214,7 +214,7 @@ def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStr
     return strategies - {ConciliationStrategy.USER}
 
 
-def may_be_given_up(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+def may_be_given_up(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     """Return whether a slot has a `restart_limit`, and has failed more often than that."""
     limit = slot.rule.restart_limit
     if limit is None:
@@ -229,14 +229,14 @@ def may_be_given_up(cluster: Cluster, slot: Slot, at_s: float) -> bool:
     return slot.failure_count(at_s) + conflict_count > limit
 
 
-def _is_treated_as_crash(cluster: Cluster, slot: Slot, run: Run) -> bool:
+def _is_treated_as_crash(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     """Return whether the strategy RUNNING_FAILURE may have stopped a run as a duplicate."""
     return run.ending is Ending.STOPPED_BY_AGENT and (
         ConciliationStrategy.RUNNING_FAILURE in conciliations(cluster, slot, run)
     )
 
 
-def cleared_s(cluster: Cluster, failure: Failure) -> float:
+def cleared_s(cluster: HistoryView, failure: Failure) -> float:
     """Return from when a STOP_APPLICATION failure may no longer keep its application stopped."""
     run = failure.run
     times_s = [other.start_s for other in failure.slot.runs if other.start_s > run.start_s]
@@ -253,13 +253,13 @@ def cleared_s(cluster: Cluster, failure: Failure) -> float:
     return max(failure.at_s, min(times_s, default=NEVER))
 
 
-def rules_changes_s(cluster: Cluster, slot: Slot, run: Run) -> list[float]:
+def rules_changes_s(cluster: HistoryView, slot: Slot, run: Run) -> list[float]:
     """Return when the strategy of a slot was changed, after the end of one of its runs."""
     changes = cluster.history.rules_changes
     return [c.at_s for c in changes if slot.program in c.programs and c.at_s >= run.end_s]
 
 
-def updates_s(cluster: Cluster, run: Run) -> list[float]:
+def updates_s(cluster: HistoryView, run: Run) -> list[float]:
     """Return when an update or a reload replaced a run's program on its host, after its start."""
     return [
         each.end_s
@@ -269,7 +269,7 @@ def updates_s(cluster: Cluster, run: Run) -> list[float]:
     ]
 
 
-def idle_s(cluster: Cluster, application: str, start_s: float, end_s: float) -> float:
+def idle_s(cluster: HistoryView, application: str, start_s: float, end_s: float) -> float:
     """Return the first time in a period at which an application may seem to have no process.
 
     Processes on partitioned or drained hosts do not count. The result is `NEVER` if there is no

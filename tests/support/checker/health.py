@@ -19,7 +19,7 @@ from tests.support.checker.history import (
 )
 from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
-from tests.support.checker.slots import Cluster, Slot, ready_s
+from tests.support.checker.slots import HistoryView, Slot, ready_s
 
 #: A host restarts an unhealthy process this many times within the window (docs/health-checks.md).
 HEALTH_RESTARTS_MAX: Final = 5
@@ -28,7 +28,7 @@ HEALTH_RESTART_WINDOW_S: Final = 600.0
 CLOCK_DRIFT: Final = 0.01
 
 
-def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_health(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check everything that depends on `requires` or on a liveness check, and every drain."""
     for slot, run in agent_starts(cluster):
         if not cluster.is_manual(slot, run):
@@ -40,7 +40,7 @@ def check_health(cluster: Cluster, causes: Causes, report: Report) -> None:
             _check_stop_wins(cluster, slot, run, report)
 
 
-def has_requirements_met(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+def has_requirements_met(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether all entries of a slot are certainly met at a time."""
     names = set(cluster.required_programs(slot))
     surplus = {each.program for each in cluster.slots if each.is_surplus(at_s)}
@@ -58,7 +58,7 @@ def _is_named(slot: Slot, program: str) -> bool:
     return not {program, program.removeprefix(slot.application)}.isdisjoint(slot.rule.requires)
 
 
-def _is_met(cluster: Cluster, causes: Causes, program: str, at_s: float) -> bool:
+def _is_met(cluster: HistoryView, causes: Causes, program: str, at_s: float) -> bool:
     rule = cluster.configuration.programs.get(program, ProcessRule())
     if rule.wait_exit:
         return any(
@@ -72,7 +72,7 @@ def _is_met(cluster: Cluster, causes: Causes, program: str, at_s: float) -> bool
     return cluster.was_met(program, at_s, at_s)
 
 
-def _check_requires(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+def _check_requires(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     at_s = run.start_s
     for name in cluster.required_programs(slot):
         others = (each for each in cluster.slots if each.program == name)
@@ -87,7 +87,7 @@ def _check_requires(cluster: Cluster, slot: Slot, run: Run, report: Report) -> N
 
 
 def _may_seem_met(
-    cluster: Cluster, rule: ProcessRule, run: Run, runs: list[Run], at_s: float
+    cluster: HistoryView, rule: ProcessRule, run: Run, runs: list[Run], at_s: float
 ) -> bool:
     """Return whether a run was ready, and the master did not have to know better by a time."""
 
@@ -107,7 +107,7 @@ def _may_seem_met(
 
 
 def _check_drain_waits(
-    cluster: Cluster, causes: Causes, slot: Slot, stopped: Run, report: Report
+    cluster: HistoryView, causes: Causes, slot: Slot, stopped: Run, report: Report
 ) -> None:
     """Check that a drain stops a program only when the one that it moved before is ready."""
     if not _is_drained(causes, slot, stopped) or cluster.is_colocated(slot):
@@ -140,7 +140,7 @@ def _is_drained(causes: Causes, slot: Slot, run: Run) -> bool:
 
 
 def _check_restart_limit(
-    cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report
+    cluster: HistoryView, causes: Causes, slot: Slot, run: Run, report: Report
 ) -> None:
     """Check the number of health restarts of a program by one supervisord.
 
@@ -165,7 +165,7 @@ def _check_restart_limit(
             report.add(Violation(Property.HEALTH, "restart-limit", at_s, detail))
 
 
-def _check_stop_wins(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+def _check_stop_wins(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     """Check that a health restart spawns no process once its host knows of a stop or `disable`."""
     for at_s in (restart.end_s for restart in run.health_restarts if restart.end_s < NEVER):
         if run.stopping_s < at_s or _has_received_stop(cluster, slot, run, at_s):
@@ -173,7 +173,7 @@ def _check_stop_wins(cluster: Cluster, slot: Slot, run: Run, report: Report) -> 
             report.add(Violation(Property.HEALTH, "after-stop", at_s, detail))
 
 
-def _has_received_stop(cluster: Cluster, slot: Slot, run: Run, at_s: float) -> bool:
+def _has_received_stop(cluster: HistoryView, slot: Slot, run: Run, at_s: float) -> bool:
     # The stop of an application does not count, because it waits for its turn in the sequence.
     message_s = cluster.deadlines.message_s
     return any(

@@ -14,7 +14,7 @@ from tests.support.checker.causes import Cause, Causes, Kind
 from tests.support.checker.failures import has_worked, is_new_place
 from tests.support.checker.history import Ending, Origin, Run, application_of
 from tests.support.checker.report import Property, Report, Violation
-from tests.support.checker.slots import Cluster, Slot
+from tests.support.checker.slots import HistoryView, Slot
 
 #: A program is driven from the same host at most once in this time.
 PEACE_S: Final = 600.0
@@ -25,7 +25,7 @@ _INTERRUPTING: Final = {
 }
 
 
-def check_no_harm(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_no_harm(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check every stop of a healthy program that only the fault of another can explain."""
     for slot in cluster.slots:
         left_s: dict[str, float] = {}
@@ -44,7 +44,7 @@ def check_no_harm(cluster: Cluster, causes: Causes, report: Report) -> None:
             left_s[run.host] = at_s
 
 
-def _may_interrupt(cluster: Cluster, slot: Slot, faulty: Run, at_s: float) -> bool:
+def _may_interrupt(cluster: HistoryView, slot: Slot, faulty: Run, at_s: float) -> bool:
     """Return whether a fault still lasts, and is that of a required program or of a new place."""
     if not cluster.is_colocated(slot) or has_worked(cluster, slot, faulty.end_s, at_s):
         return False
@@ -52,7 +52,7 @@ def _may_interrupt(cluster: Cluster, slot: Slot, faulty: Run, at_s: float) -> bo
 
 
 def _faults_behind(
-    cluster: Cluster, causes: Causes, slot: Slot, run: Run
+    cluster: HistoryView, causes: Causes, slot: Slot, run: Run
 ) -> list[tuple[Slot, Run]]:
     """Return the faulty runs of other programs, if nothing else explains a healthy run's stop."""
     at_s = run.stopping_s
@@ -77,7 +77,7 @@ def _faults_behind(
     ]
 
 
-def _is_over(cluster: Cluster, slot: Slot, run: Run, cause: Cause) -> bool:
+def _is_over(cluster: HistoryView, slot: Slot, run: Run, cause: Cause) -> bool:
     """Return whether a cause is a failover that has started a run, and so cannot also stop it."""
     return (
         cause.kind is Kind.ORDERED_FAILOVER
@@ -87,7 +87,7 @@ def _is_over(cluster: Cluster, slot: Slot, run: Run, cause: Cause) -> bool:
     )
 
 
-def _is_fresh_start(cluster: Cluster, slot: Slot, since_s: float, until_s: float) -> bool:
+def _is_fresh_start(cluster: HistoryView, slot: Slot, since_s: float, until_s: float) -> bool:
     """Return whether an operator or a host's fault has changed the situation in a period."""
     members = cluster.members(slot.application)
     times_s = [command.issued_s for member in members for command in member.commands]

@@ -19,7 +19,7 @@ from tests.support.checker.history import (
 )
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.safety import PAUSE_TOLERANCE, agent_starts, partition
-from tests.support.checker.slots import Cluster, Slot, back_off_s
+from tests.support.checker.slots import HistoryView, Slot, back_off_s
 
 _TOO_LATE: Final = "started together with it, or later"
 
@@ -30,7 +30,7 @@ def is_blocking(slot: Slot) -> bool:
     return slot.rule.required and strategy is not StartingFailureStrategy.CONTINUE
 
 
-def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_start_order(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check that a program that starts with its application waits for the earlier ones."""
     for slot, run in agent_starts(cluster):
         _check_ordered_failover(cluster, causes, slot, run, report)
@@ -52,7 +52,7 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
                 _report_order(cluster, run, other, why, report)
 
 
-def _is_being_halted(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) -> bool:
+def _is_being_halted(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) -> bool:
     """Return whether a failure or a conflict has ended a slot's start, and a stop follows."""
     return any(
         (cause.kind is Kind.APPLICATION_STRATEGY and not cause.restarts and cause.at_s <= at_s)
@@ -63,7 +63,7 @@ def _is_being_halted(cluster: Cluster, causes: Causes, slot: Slot, at_s: float) 
     )
 
 
-def _has_no_home_left(cluster: Cluster, slot: Slot, at_s: float) -> bool:
+def _has_no_home_left(cluster: HistoryView, slot: Slot, at_s: float) -> bool:
     """Return whether a colocated application has moved, and a required slot failed everywhere."""
     for member in cluster.members(slot.application) if cluster.is_colocated(slot) else ():
         failed = {run.host for run in member.runs if run.has_failed and run.end_s <= at_s}
@@ -73,7 +73,7 @@ def _has_no_home_left(cluster: Cluster, slot: Slot, at_s: float) -> bool:
     return False
 
 
-def _report_order(cluster: Cluster, run: Run, earlier: Slot, why: str, report: Report) -> None:
+def _report_order(cluster: HistoryView, run: Run, earlier: Slot, why: str, report: Report) -> None:
     detail = f"{run} did not wait for {earlier}, which {why}"
     hosts = [run.host, *(each.host for each in earlier.runs)]
     violation = Violation(Property.ORDER, "start", run.start_s, detail)
@@ -81,7 +81,7 @@ def _report_order(cluster: Cluster, run: Run, earlier: Slot, why: str, report: R
 
 
 def _is_overtaken(
-    cluster: Cluster, causes: Causes, slot: Slot, run: Run, found: list[Cause]
+    cluster: HistoryView, causes: Causes, slot: Slot, run: Run, found: list[Cause]
 ) -> bool:
     """Return whether an earlier slot had the same causes as a run, and was started too late."""
     since_s = min(cause.at_s for cause in found)
@@ -103,12 +103,12 @@ def _is_overtaken(
     )
 
 
-def _is_over(cluster: Cluster, run: Run, at_s: float) -> bool:
+def _is_over(cluster: HistoryView, run: Run, at_s: float) -> bool:
     is_stopped = run.ending is Ending.STOPPED_BY_AGENT
     return (run.end_s if is_stopped else cluster.reported_s(run, run.end_s)) <= at_s
 
 
-def _had_to_precede(cluster: Cluster, slot: Slot, first: Run, run: Run) -> bool:
+def _had_to_precede(cluster: HistoryView, slot: Slot, first: Run, run: Run) -> bool:
     """Return whether the first run of an earlier slot came too late, although it could start."""
     at_s = run.start_s
     moments_s = [at_s + step * cluster.deadlines.message_s for step in (-1, 0, 1)]
@@ -136,7 +136,7 @@ def _application_start(causes: Causes, slot: Slot, run: Run) -> list[Cause]:
     return found
 
 
-def _earlier_applications(cluster: Cluster, slot: Slot, found: list[Cause]) -> list[Slot]:
+def _earlier_applications(cluster: HistoryView, slot: Slot, found: list[Cause]) -> list[Slot]:
     """Return the slots of earlier applications that only the rules have started so far."""
     if any(cause.kind is not Kind.RULE for cause in found):
         return []
@@ -167,7 +167,7 @@ def _may_be_stopped(slot: Slot, found: list[Cause], since_s: float, at_s: float)
 
 
 def _in_progress(
-    cluster: Cluster, slot: Slot, found: list[Cause], at_s: float, *, is_sibling: bool = True
+    cluster: HistoryView, slot: Slot, found: list[Cause], at_s: float, *, is_sibling: bool = True
 ) -> str:
     """Return in what way the start of a slot is unfinished, or '' if it is not.
 
@@ -213,7 +213,7 @@ def _is_retried(runs: list[Run], found: list[Cause]) -> bool:
     )
 
 
-def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> bool:
+def _is_missing(cluster: HistoryView, slot: Slot, found: list[Cause], at_s: float) -> bool:
     """Return whether a required earlier slot was never ready for this start of the application."""
     since_s = min(cause.at_s for cause in found)
     if not is_blocking(slot) or _may_be_stopped(slot, found, since_s, at_s):
@@ -242,7 +242,7 @@ def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -
 
 
 def _check_ordered_failover(
-    cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report
+    cluster: HistoryView, causes: Causes, slot: Slot, run: Run, report: Report
 ) -> None:
     """Check that an application that was lost as a whole starts in order, init jobs first."""
     at_s = run.start_s
@@ -269,7 +269,7 @@ def _check_ordered_failover(
             _report_order(cluster, run, other, _TOO_LATE, report)
 
 
-def _could_run(cluster: Cluster, slot: Slot, since_s: float, run: Run) -> bool:
+def _could_run(cluster: HistoryView, slot: Slot, since_s: float, run: Run) -> bool:
     """Return whether a slot was wanted, and fitted on a host in contact, when a run started."""
     at_s = run.start_s
     hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
@@ -282,7 +282,9 @@ def _could_run(cluster: Cluster, slot: Slot, since_s: float, run: Run) -> bool:
     )
 
 
-def _was_last(cluster: Cluster, causes: Causes, slot: Slot, lost: Run, replacement: Run) -> bool:
+def _was_last(
+    cluster: HistoryView, causes: Causes, slot: Slot, lost: Run, replacement: Run
+) -> bool:
     """Return whether the master had to know that a host took a whole application with it."""
     down_s = cluster.down_before_report_s(lost, lost.end_s)
     since_s = min(lost.stopping_s, lost.end_s)
@@ -312,7 +314,7 @@ def _is_repair(found: list[Cause], since_s: float) -> bool:
     return not is_requested and min((cause.at_s for cause in found), default=-NEVER) >= since_s
 
 
-def check_stop_order(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_stop_order(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check that an application stops in descending stop sequence, and dependents first."""
     for slot in cluster.slots:
         for run in slot.runs:
@@ -327,7 +329,7 @@ def check_stop_order(cluster: Cluster, causes: Causes, report: Report) -> None:
 
 
 def _check_has_stopped(
-    cluster: Cluster, slot: Slot, stopped: Run, since_s: float, report: Report
+    cluster: HistoryView, slot: Slot, stopped: Run, since_s: float, report: Report
 ) -> None:
     at_s = stopped.stopping_s
     is_overridden = any(
@@ -346,7 +348,7 @@ def _check_has_stopped(
             report.add(violation, Exemption.PARTITION if is_away else None)
 
 
-def check_application_order(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_application_order(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check that `start --all` and `stop --all` follow the sequences of the applications."""
     for slot, run in agent_starts(cluster):
         found = _application_start(causes, slot, run)
@@ -361,7 +363,7 @@ def check_application_order(cluster: Cluster, causes: Causes, report: Report) ->
 
 
 def _why_too_early(
-    cluster: Cluster, causes: Causes, earlier: Slot, run: Run, found: list[Cause]
+    cluster: HistoryView, causes: Causes, earlier: Slot, run: Run, found: list[Cause]
 ) -> str:
     """Return why a run of `start --all` had to wait for a slot of an earlier application, or ''."""
     since_s = found[0].at_s
@@ -394,7 +396,9 @@ def _sole_command(found: list[Cause]) -> Command | None:
     return source if isinstance(source, Command) and source.is_for_all and is_sole else None
 
 
-def _ahead_in_sequence(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> list[Slot]:
+def _ahead_in_sequence(
+    cluster: HistoryView, slot: Slot, found: list[Cause], at_s: float
+) -> list[Slot]:
     """Return the slots of the applications that a command for all must handle before a slot's.
 
     An application no longer takes part once a later command has taken it over.
@@ -423,7 +427,7 @@ def _ahead_in_sequence(cluster: Cluster, slot: Slot, found: list[Cause], at_s: f
     ]
 
 
-def check_rolling_restarts(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_rolling_restarts(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check that a rolling restart never has more than its limit of slots down."""
     stops = [
         (slot, run, commands)
@@ -451,7 +455,7 @@ def _rolling_restarts(found: list[Cause]) -> list[Command]:
     return commands if len(commands) == len(sources) else []
 
 
-def _is_down(cluster: Cluster, slot: Slot, stopped: Run, at_s: float) -> bool:
+def _is_down(cluster: HistoryView, slot: Slot, stopped: Run, at_s: float) -> bool:
     """Return whether a rolling restart has stopped a slot and still has to bring it back."""
     since_s = stopped.stopping_s
     return (

@@ -7,10 +7,10 @@ from tests.support.checker.causes import Causes, Kind
 from tests.support.checker.history import NEVER, Action, Command, Ending, Run
 from tests.support.checker.report import Exemption, Property, Report, Violation
 from tests.support.checker.safety import agent_starts, partition
-from tests.support.checker.slots import Cluster, Slot
+from tests.support.checker.slots import HistoryView, Slot
 
 
-def check_placement(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_placement(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check the host of every start by the master, and that a crash has ended the cluster."""
     for slot, run in agent_starts(cluster):
         if slot.rule.single and not cluster.is_manual(slot, run):
@@ -24,7 +24,7 @@ def check_placement(cluster: Cluster, causes: Causes, report: Report) -> None:
                 _check_shutdown(cluster, slot, run, report)
 
 
-def _repeats_manual_start(cluster: Cluster, slot: Slot, run: Run) -> bool:
+def _repeats_manual_start(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     """Return whether a run replaces a manual one on the same host, which no master had recorded.
 
     The operator has chosen that host, and a manual start ignores the home and `apart`.
@@ -35,7 +35,7 @@ def _repeats_manual_start(cluster: Cluster, slot: Slot, run: Run) -> bool:
     return earlier[-1].end_s < cluster.timeline.calm_after(earlier[-1].start_s)
 
 
-def _check_home(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+def _check_home(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     """Check that a colocated program starts where another program of its application is alive."""
     if not cluster.is_colocated(slot):
         return
@@ -63,7 +63,7 @@ def _check_home(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
     report.add(Violation(Property.PLACEMENT, "split", at_s, detail), exemption)
 
 
-def _check_apart(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+def _check_apart(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     """Check that a program does not start on a node on which a partner is alive."""
     at_s = run.start_s
     for partner in cluster.partners(slot):
@@ -78,7 +78,9 @@ def _check_apart(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None
             report.add(Violation(Property.PLACEMENT, "not-apart", at_s, detail), exemption)
 
 
-def _check_local(cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report) -> None:
+def _check_local(
+    cluster: HistoryView, causes: Causes, slot: Slot, run: Run, report: Report
+) -> None:
     """Check that LOCAL uses the operator's host for a command, and the same host for a recovery."""
     is_local = cluster.starting_strategy(slot) is StartingStrategy.LOCAL
     hosts = set()
@@ -97,7 +99,7 @@ def _check_local(cluster: Cluster, causes: Causes, slot: Slot, run: Run, report:
         report.add(violation, partition(cluster, run.start_s, run.host, *hosts))
 
 
-def _has_failed(cluster: Cluster, slot: Slot, source: Command | Run | None) -> bool:
+def _has_failed(cluster: HistoryView, slot: Slot, source: Command | Run | None) -> bool:
     """Return whether the source of a cause is a run that was known to work, and then failed."""
     return (
         isinstance(source, Run)
@@ -111,7 +113,7 @@ def _has_failed(cluster: Cluster, slot: Slot, source: Command | Run | None) -> b
     )
 
 
-def _check_shutdown(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+def _check_shutdown(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     """Check that a crash in an undisturbed cluster has ended every supervisord."""
     at_s = run.end_s
     since_s = at_s - cluster.deadlines.stop_s

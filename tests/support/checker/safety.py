@@ -10,7 +10,7 @@ from tests.support.checker.causes import Causes
 from tests.support.checker.desired import Switch, Write
 from tests.support.checker.history import NEVER, Action, Command, Ending, Origin, Run
 from tests.support.checker.report import Exemption, Property, Report, Violation
-from tests.support.checker.slots import Cluster, Slot, back_off_s
+from tests.support.checker.slots import HistoryView, Slot, back_off_s
 
 #: A run that lasts this long resets the back-off (docs/applications.md).
 UPTIME_RESET_S: Final = 600.0
@@ -18,19 +18,19 @@ UPTIME_RESET_S: Final = 600.0
 PAUSE_TOLERANCE: Final = 0.95
 
 
-def agent_starts(cluster: Cluster) -> Iterator[tuple[Slot, Run]]:
+def agent_starts(cluster: HistoryView) -> Iterator[tuple[Slot, Run]]:
     """Yield every run of a managed program that an agent started."""
     for slot in cluster.slots:
         yield from ((slot, run) for run in slot.runs if run.origin is Origin.AGENT)
 
 
-def partition(cluster: Cluster, at_s: float, *hosts: str) -> Exemption | None:
+def partition(cluster: HistoryView, at_s: float, *hosts: str) -> Exemption | None:
     """Return the exemption for a partition if one of some hosts is wrongly considered dead."""
     is_partitioned = any(cluster.timeline.is_partitioned(host, at_s) for host in hosts)
     return Exemption.PARTITION if is_partitioned else None
 
 
-def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
+def check_causes(cluster: HistoryView, causes: Causes, report: Report) -> None:
     """Check that each start and stop has a cause, so that a job runs once for each request."""
     for slot, run in agent_starts(cluster):
         found = causes.of_start[run]
@@ -48,7 +48,7 @@ def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
     _check_fences(cluster, report)
 
 
-def _check_retries(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
+def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Report) -> None:
     """Check that the starts whose only cause is a failure respect the back-off and the limit."""
     attempts = 0
     pauses_s: dict[str, float] = {}  # after each failure since the last attempt, by host
@@ -87,7 +87,7 @@ def _is_reset(causes: Causes, slot: Slot, run: Run) -> bool:
     )
 
 
-def _check_fences(cluster: Cluster, report: Report) -> None:
+def _check_fences(cluster: HistoryView, report: Report) -> None:
     """Check that a host fences only the programs with `self_fence`, and only after a fault."""
     for run in (run for run in cluster.history.runs if run.ending is Ending.FENCED):
         rule = cluster.configuration.programs.get(run.program)
@@ -108,7 +108,7 @@ def _uncaused_start(slot: Slot, run: Run) -> Violation:
     return Violation(Property.CAUSE, "start", run.start_s, detail)
 
 
-def _check_other_programs(cluster: Cluster, report: Report) -> None:
+def _check_other_programs(cluster: HistoryView, report: Report) -> None:
     """Check that agents touch an unmanaged program, or a forbidden host, only on request."""
     allowed = {(slot.program, host) for slot in cluster.slots for host in slot.hosts}
     for run in cluster.history.runs:
@@ -134,7 +134,7 @@ def _check_other_programs(cluster: Cluster, report: Report) -> None:
                 report.add(Violation(Property.CAUSE, "outside-rules", at_s, detail))
 
 
-def _due_s(cluster: Cluster, run: Run, command: Command) -> float:
+def _due_s(cluster: HistoryView, run: Run, command: Command) -> float:
     """Return by when a command has acted on a run. A start waits until the previous run ends."""
     ends_s = [
         other.end_s
@@ -145,7 +145,7 @@ def _due_s(cluster: Cluster, run: Run, command: Command) -> float:
     return cluster.timeline.calm_after(max(ends_s, default=command.issued_s))
 
 
-def check_one_copy(cluster: Cluster, report: Report) -> None:
+def check_one_copy(cluster: HistoryView, report: Report) -> None:
     """Check that no start adds a second copy."""
     for slot in cluster.slots:
         for index, run in enumerate(slot.runs):
@@ -156,7 +156,9 @@ def check_one_copy(cluster: Cluster, report: Report) -> None:
                     report.add(violation, _duplicate_exemption(cluster, slot, first, run))
 
 
-def _duplicate_exemption(cluster: Cluster, slot: Slot, first: Run, run: Run) -> Exemption | None:
+def _duplicate_exemption(
+    cluster: HistoryView, slot: Slot, first: Run, run: Run
+) -> Exemption | None:
     if slot.rule.self_fence:
         return None
     # The master's command may have been on its way when the operator started the first copy.
@@ -166,7 +168,7 @@ def _duplicate_exemption(cluster: Cluster, slot: Slot, first: Run, run: Run) -> 
     return partition(cluster, run.start_s, first.host, run.host)
 
 
-def check_stops_hold(cluster: Cluster, report: Report) -> None:
+def check_stops_hold(cluster: HistoryView, report: Report) -> None:
     """Check that a stopped, disabled or surplus program does not start, and that stops finish."""
     for slot in cluster.slots:
         for run in slot.runs:
@@ -175,7 +177,7 @@ def check_stops_hold(cluster: Cluster, report: Report) -> None:
             _check_stop_is_completed(cluster, slot.surplus, run, report)
 
 
-def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+def _check_start_is_allowed(cluster: HistoryView, slot: Slot, run: Run, report: Report) -> None:
     for kind, switch in (
         ("started", slot.stopped),
         ("disabled", slot.disabled),
@@ -195,7 +197,7 @@ def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Repo
         report.add(violation, write.exemption or (None if is_received else Exemption.PARTITION))
 
 
-def _stop_due_s(cluster: Cluster, stop: Write, run: Run, since_s: float) -> float:
+def _stop_due_s(cluster: HistoryView, stop: Write, run: Run, since_s: float) -> float:
     """Return by when a run must have ended. It may wait for the slow stops of the same command."""
     stop_s = cluster.deadlines.stop_s
     due_s = cluster.timeline.calm_after(since_s, run.host, lasting_s=stop_s)
@@ -210,7 +212,9 @@ def _stop_due_s(cluster: Cluster, stop: Write, run: Run, since_s: float) -> floa
     return due_s
 
 
-def _check_stop_is_completed(cluster: Cluster, switch: Switch, run: Run, report: Report) -> None:
+def _check_stop_is_completed(
+    cluster: HistoryView, switch: Switch, run: Run, report: Report
+) -> None:
     for stop in switch.sets:
         since_s = max(stop.acknowledged_s, run.start_s)
         due_s = _stop_due_s(cluster, stop, run, since_s)

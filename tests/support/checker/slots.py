@@ -154,7 +154,7 @@ class Slot:
         return self.program if self.rule.single else f"{self.program} on {self.hosts[0]}"
 
 
-class Cluster:
+class HistoryView:
     """A history up to `now_s`, with the lookups that the properties share.
 
     Attributes:

@@ -15,12 +15,12 @@ NAMES = [f"h{n:02}" for n in range(40)]
 def meeting_in_nats_mode(names: list[str] = NAMES) -> Stage:
     """Return the same in NATS mode, with alpha and the last peer as directors."""
     options = CoreOptions(directors=(LOCAL, names[-1]), topology=Topology.NATS)
-    it = Stage(Core((LOCAL, *names), LOCAL, options), stage(*names, met=False).peers)
+    cluster = Stage(Core((LOCAL, *names), LOCAL, options), stage(*names, met=False).peers)
     for input_ in (Started(), NatsLink(True), tap(LOCAL).loaded()):
-        it.handle_input(input_)
-    it.seconds(1)
-    return it
+        cluster.handle_input(input_)
+    cluster.seconds(1)
+    return cluster
 
 
-def asked(it: Stage) -> list[str]:
-    return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, it.outputs)))
+def asked(cluster: Stage) -> list[str]:
+    return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, cluster.outputs)))

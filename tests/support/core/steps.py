@@ -28,10 +28,12 @@ def failure_of(cluster: ManagedCluster, request: int) -> str:
     return response.text
 
 
-def succeed(it: ManagedCluster, action: RequestAction, *names: str, count: int = 0) -> list[str]:
-    request = it.ask_master(action, *names, count=count)
-    done = it.run_for(1)
-    response = it.response(request)
+def succeed(
+    cluster: ManagedCluster, action: RequestAction, *names: str, count: int = 0
+) -> list[str]:
+    request = cluster.ask_master(action, *names, count=count)
+    done = cluster.run_for(1)
+    response = cluster.response(request)
     assert response is not None
     assert not response.fault, response
     return sorted(done)

@@ -54,7 +54,7 @@ autostart = false
 """
 
 
-class Cluster:
+class LiveCluster:
     """Several hosts, each with a client that records its events.
 
     Args:
@@ -420,10 +420,10 @@ class Cluster:
 
 
 @contextmanager
-def cluster(directory: Path, **options: Any) -> Iterator[Cluster]:
+def cluster(directory: Path, **options: Any) -> Iterator[LiveCluster]:
     """Create a cluster without starting it, and check afterwards that it left nothing behind."""
     with ExitStack() as stack:
-        made = Cluster(directory, stack, **options)
+        made = LiveCluster(directory, stack, **options)
         try:
             yield made
         finally:

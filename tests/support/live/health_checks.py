@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import managed
 
@@ -68,7 +68,7 @@ LIVENESS: Final = '<liveness exec="switch" period="1" failures="1" within="1"/>'
 class Shop:
     """One host with the application `shop`. Methods take the name of one of its processes."""
 
-    def __init__(self, hosts: Cluster) -> None:
+    def __init__(self, hosts: LiveCluster) -> None:
         self.hosts = hosts
         self.host: LiveHost = hosts.by_name["alpha"]
 

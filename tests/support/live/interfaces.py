@@ -13,7 +13,7 @@ from typing import Any, Final
 from xmlrpc.client import Fault
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import QUICK, Cluster
+from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import RUN_FOREVER, managed, programs
 
@@ -112,7 +112,7 @@ def call_ignoring_fault(host: LiveHost, method: str, *params: object) -> None:
 
 
 @contextmanager
-def command_test_cluster(directory: Path, options: str = QUICK) -> Iterator[Cluster]:
+def command_test_cluster(directory: Path, options: str = QUICK) -> Iterator[LiveCluster]:
     """Create a cluster with `RULES` and `PROGRAMS`, without starting it."""
     with managed(directory, RULES, options, PROGRAMS) as hosts:
         yield hosts

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from supvisors.domain.model import ProcessState
-from tests.support.live.cluster import EVERY_S, QUICK, Cluster, cluster
+from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster, cluster
 from tests.support.live.harness import LiveHost, wait_for
 
 RULES: Final = Path(__file__).with_name("managed_rules.xml")
@@ -70,7 +70,7 @@ def managed(
     options: str = QUICK,
     written: str | None = None,
     **more: Any,
-) -> Iterator[Cluster]:
+) -> Iterator[LiveCluster]:
     """Create a cluster whose hosts share one rules file, without starting it.
 
     Args:
@@ -85,12 +85,12 @@ def managed(
         yield made
 
 
-def everywhere(hosts: Cluster, *names: str) -> list[LiveHost]:
+def everywhere(hosts: LiveCluster, *names: str) -> list[LiveHost]:
     """Return the named hosts, or all hosts."""
     return [hosts.by_name[name] for name in names or hosts.names]
 
 
-def stop_all(hosts: Cluster) -> None:
+def stop_all(hosts: LiveCluster) -> None:
     """Stop all supervisords in parallel with SIGTERM."""
     with ThreadPoolExecutor(len(hosts.names)) as pool:
         list(pool.map(LiveHost.stop, everywhere(hosts)))
@@ -99,7 +99,7 @@ def stop_all(hosts: Cluster) -> None:
 # --- processes -----------------------------------------------------------------------------
 
 
-def copies(hosts: Cluster, namespec: str, *names: str) -> list[str]:
+def copies(hosts: LiveCluster, namespec: str, *names: str) -> list[str]:
     """Return on which of these hosts, or of all, supervisord runs a process."""
     return [
         name
@@ -108,7 +108,7 @@ def copies(hosts: Cluster, namespec: str, *names: str) -> list[str]:
     ]
 
 
-def wait_copies(hosts: Cluster, namespec: str, expected: Sequence[str], *names: str) -> None:
+def wait_copies(hosts: LiveCluster, namespec: str, expected: Sequence[str], *names: str) -> None:
     """Wait until a process runs on exactly the expected hosts, and all agents show that.
 
     The clients have then received the change too, so it is not mistaken for a later event.
@@ -141,13 +141,13 @@ def wait_copies(hosts: Cluster, namespec: str, expected: Sequence[str], *names: 
     )
 
 
-def pid_of(hosts: Cluster, namespec: str, name: str) -> int:
+def pid_of(hosts: LiveCluster, namespec: str, name: str) -> int:
     """Return the process id of a process on a host, 0 when it does not run there."""
     pid: int = hosts.by_name[name].info(namespec)["pid"]
     return pid
 
 
-def crash(hosts: Cluster, namespec: str, name: str) -> None:
+def crash(hosts: LiveCluster, namespec: str, name: str) -> None:
     """Kill a process on a host with SIGKILL."""
     os.kill(hosts.by_name[name].wait_state(namespec, "RUNNING")["pid"], signal.SIGKILL)
 
@@ -156,7 +156,7 @@ def crash(hosts: Cluster, namespec: str, name: str) -> None:
 
 
 def received_bodies(
-    hosts: Cluster, observer: str, header: str, since: float = 0.0
+    hosts: LiveCluster, observer: str, header: str, since: float = 0.0
 ) -> list[tuple[float, dict[str, Any]]]:
     """Return the arrival time and body of a client's messages with this header, in order.
 
@@ -169,7 +169,7 @@ def received_bodies(
     return [(at, body) for at, (name, body) in pairs if name == header and at >= since]
 
 
-def changes(hosts: Cluster, observer: str, since: float = 0.0) -> list[Change]:
+def changes(hosts: LiveCluster, observer: str, since: float = 0.0) -> list[Change]:
     """Return the process events that a host's client received, in order."""
     return [
         (f"{body['group']}:{body['name']}", body["address"], ProcessState(body["state"]).name)
@@ -178,7 +178,7 @@ def changes(hosts: Cluster, observer: str, since: float = 0.0) -> list[Change]:
 
 
 def application_states(
-    hosts: Cluster, observer: str, application: str, since: float = 0.0
+    hosts: LiveCluster, observer: str, application: str, since: float = 0.0
 ) -> list[str]:
     """Return the states of an application that a client received, without repetitions."""
     states: list[str] = []
@@ -189,7 +189,7 @@ def application_states(
 
 
 def wait_changes(
-    hosts: Cluster, observer: str, since: float, expected: Collection[Change]
+    hosts: LiveCluster, observer: str, since: float, expected: Collection[Change]
 ) -> list[Change]:
     """Wait until a client has received the expected process events, and return all events."""
     wait_for(
@@ -200,7 +200,7 @@ def wait_changes(
 
 
 def wait_stages(
-    hosts: Cluster,
+    hosts: LiveCluster,
     observer: str,
     since: float,
     stages: Sequence[Sequence[str]],

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 from xmlrpc.client import Fault
 
-from tests.support.live.cluster import Cluster, now
+from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import programs
 from tests.support.live.netkeys import NAMES
@@ -40,7 +40,7 @@ _COMMAND: Final = re.compile(r"command received by=(\w+) action=(?:start|stop) "
 class Observer:
     """Checks the cluster from outside, through its logs and its supervisords."""
 
-    def __init__(self, hosts: Cluster) -> None:
+    def __init__(self, hosts: LiveCluster) -> None:
         self.hosts = hosts
 
     def log(self, name: str) -> str:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from supvisors.cli.demo.servers import NatsServers, ServerEndpoint, find_server
-from tests.support.live.cluster import EVERY_S, Cluster
+from tests.support.live.cluster import EVERY_S, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.ports import free_port
 
@@ -39,6 +39,6 @@ def as_user(nats_servers: NatsServers, name: str) -> str:
     return f"cluster_credentials = {nats_servers.seed_of(name)}"
 
 
-def wait_lease(hosts: Cluster, name: str) -> None:
+def wait_lease(hosts: LiveCluster, name: str) -> None:
     """Wait until a host shows the lease. A director may follow the holder before reading it."""
     wait_for(lambda: "lease" in hosts.status(name)["cluster"], hosts.logs, every_s=EVERY_S)

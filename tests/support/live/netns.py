@@ -24,7 +24,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from pathlib import Path
 from typing import Any, TypeVar
 
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import LiveHost, ReceivedEvents, listen
 
 T = TypeVar("T")
@@ -227,7 +227,7 @@ def _packed(ip: str) -> bytes:
     return bytes(map(int, ip.split(".")))
 
 
-class NetCluster(Cluster):
+class NetCluster(LiveCluster):
     """A cluster whose hosts run in network namespaces and authenticate with keys.
 
     Args:

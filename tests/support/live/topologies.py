@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
 
-from tests.support.live.cluster import EVERY_S, QUICK, Cluster, cluster
+from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.nats_setup import nats_options, servers
 
 DIRECTORS: Final = ("alpha", "beta", "gamma")
 
 
-def run(hosts: Cluster, name: str, *arguments: object) -> subprocess.CompletedProcess[str]:
+def run(hosts: LiveCluster, name: str, *arguments: object) -> subprocess.CompletedProcess[str]:
     """Run the command line on a host."""
     command = [sys.executable, "-m", "supvisors.cli", *map(str, arguments)]
     return subprocess.run(
@@ -30,7 +30,7 @@ def run(hosts: Cluster, name: str, *arguments: object) -> subprocess.CompletedPr
     )
 
 
-def wait_digest(hosts: Cluster, digest: str, *names: str) -> None:
+def wait_digest(hosts: LiveCluster, digest: str, *names: str) -> None:
     """Wait until these hosts, or all, report a digest in their heartbeats."""
     expected = dict.fromkeys(names or hosts.names, digest)
 
@@ -43,14 +43,14 @@ def wait_digest(hosts: Cluster, digest: str, *names: str) -> None:
     wait_for(is_reported, hosts.logs, every_s=EVERY_S)
 
 
-def warnings(hosts: Cluster, name: str) -> str:
+def warnings(hosts: LiveCluster, name: str) -> str:
     return "\n".join(hosts.status(name)["warnings"])
 
 
 @contextmanager
 def in_topology(
     directory: Path, topology: str, written: str, options: str = ""
-) -> Iterator[Cluster]:
+) -> Iterator[LiveCluster]:
     """Make three directors and, except in a mesh, the member `far`. None is started yet."""
     directors = ", ".join(DIRECTORS)
     with servers(directory, 1, started=topology == "nats") as nats_servers:

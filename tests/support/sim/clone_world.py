@@ -21,6 +21,7 @@ from tests.support.sim.clones import Clone
 from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.host import Agent, Host
 from tests.support.sim.liveness import POLL_INTERVAL_S
+from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.star_world import StarWorld
 from tests.support.sim.workload import Program, Workload
 
@@ -30,7 +31,7 @@ NATS: Final = Topology.NATS
 DIRECTORS: Final = NAMES[:3]
 
 
-class Cluster(StarWorld):
+class CloneWorld(ScriptedWorld, StarWorld):
     """A running cluster with `shop:db` on one host. Outside a mesh, delta is a member.
 
     With `has_roster`, omega is a member too, and hosts can be removed, promoted and demoted.
@@ -62,7 +63,7 @@ class Cluster(StarWorld):
                 each.give_roster(names)
             each.start_supervisord()
         self._every(POLL_INTERVAL_S, self.probes.poll)
-        self.wait(6.0)
+        self.pass_time(6.0)
         assert runs_db(self.original)
 
     def before(self, agent: Agent, input_: Input) -> None:
@@ -70,9 +71,6 @@ class Cluster(StarWorld):
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         self._responses += [output for output in outputs if isinstance(output, CompleteRequest)]
-
-    def wait(self, duration_s: float) -> None:
-        self.scheduler.run(self.scheduler.now_s + duration_s)
 
     def replace_host(self, at: str = "beta") -> str:
         """Run `cluster replace` for the original; return the error, or '' if it succeeded."""
@@ -86,7 +84,7 @@ class Cluster(StarWorld):
         agent_of(self.hosts[at]).handle_input(
             MasterRequest(len(self._responses), request, wait=waits)
         )
-        self.wait(wait_s)
+        self.pass_time(wait_s)
         return self._responses[-1].text if self._responses[-1].fault else ""
 
     def state(self, at: str = "beta") -> AddressState:

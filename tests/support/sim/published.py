@@ -37,7 +37,7 @@ from tests.support.checker.history import (
     History,
     application_of,
 )
-from tests.support.checker.slots import Cluster
+from tests.support.checker.slots import HistoryView
 from tests.support.sim.failure_detection import DEAD
 from tests.support.sim.formulas import formula_values
 from tests.support.sim.host import Agent, Host
@@ -387,7 +387,7 @@ class PublishedCheck:
             return False
         now_s = self._scheduler.now_s
         calm_s = self._calm_s()
-        for slot in Cluster(self._history, now_s).slots:
+        for slot in HistoryView(self._history, now_s).slots:
             ready = (run for run in slot.runs if slot.ready_s(run) <= calm_s)
             since_s = max((min(run.stopping_s, run.end_s, calm_s) for run in ready), default=0.0)
             if slot.program == namespec and slot.surplus.possibly_set(since_s, now_s):

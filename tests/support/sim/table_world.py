@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from supvisors.core import PeerLimits
@@ -15,6 +14,7 @@ from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.domain.model import Topology
 from tests.support.sim.faults import NAMES, Plan
 from tests.support.sim.host import Agent
+from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.star_world import StarWorld
 from tests.support.sim.storage import Stream
 from tests.support.sim.workload import Program, Workload
@@ -24,8 +24,10 @@ FIRST = ApplicationRecord("first")
 SECOND = ApplicationRecord("second")
 
 
-class Cluster(StarWorld):
+class TableWorld(ScriptedWorld, StarWorld):
     """A cluster that has a master, and no faults except those that a test injects."""
+
+    timeout_s = 60.0
 
     def __init__(
         self,
@@ -51,11 +53,6 @@ class Cluster(StarWorld):
         super().after(agent, input_, outputs)
         self.outputs += outputs
 
-    def agent(self, name: str) -> Agent:
-        agent = self.hosts[name].agent
-        assert agent is not None
-        return agent
-
     def masters(self) -> list[Agent]:
         agents = [host.agent for host in self.hosts.values() if host.agent is not None]
         return [agent for agent in agents if agent.core.table.is_writable]
@@ -64,22 +61,6 @@ class Cluster(StarWorld):
     def master(self) -> Agent:
         self.wait(lambda: len(self.masters()) == 1)
         return self.masters()[0]
-
-    def pass_time(self, seconds: float) -> None:
-        self.scheduler.run(self.scheduler.now_s + seconds)
-
-    def wait(self, condition: Callable[[], bool]) -> None:
-        deadline_s = self.scheduler.now_s + 60.0
-        while not condition():
-            assert self.scheduler.step(deadline_s), "timed out"
-
-    def start(self, *names: str) -> None:
-        for name in names:
-            self.hosts[name].start_supervisord()
-
-    def cut_power(self, *names: str) -> None:
-        for name in names:
-            self.hosts[name].lose_power()
 
     def shut_down(self, name: str) -> None:
         self.hosts[name].stop_supervisord("shutdown", spare_agent=False)

@@ -1,7 +1,7 @@
 """Runs a whole cluster in memory, with real cores and the faults of one seed.
 
 Two things check a run. `Watch` checks membership, epochs and events after every step of every
-agent. The checker in `tests/simulation/checker/` checks all starts and stops from the recorded
+agent. The checker in `tests/support/checker/` checks all starts and stops from the recorded
 history.
 """
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from supvisors.api.roles import Role
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, programs
 from tests.support.web.harness import Host
@@ -36,7 +36,7 @@ PROGRAMS = programs(
 class Shop:
     """Starts the hosts. The init job `loader` runs for as long as the file `gate` exists."""
 
-    def __init__(self, cluster: Cluster, last_to_start: str = "shop:web_10") -> None:
+    def __init__(self, cluster: LiveCluster, last_to_start: str = "shop:web_10") -> None:
         self.cluster = cluster
         self.supervisords = cluster.by_name
         self.gate = cluster.directory / "gate"

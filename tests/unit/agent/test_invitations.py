@@ -171,12 +171,14 @@ def test_arbitrary_roster_entry_is_valid_in_address_list_or_gets_a_one_line_erro
 
 
 def test_entry_defaults_to_the_local_port_and_the_stored_key(tmp_path: Path) -> None:
-    it = Director(tmp_path)
-    held = it.store.peers()["beta"]
-    assert it.admission.entry("beta", "0::1", 0, "") == RosterEntry("beta", 0, "::1", it.port, held)
-    for key, owner in ((held, "beta"), (it.store.public(), "alpha")):
+    director = Director(tmp_path)
+    held = director.store.peers()["beta"]
+    assert director.admission.entry("beta", "0::1", 0, "") == RosterEntry(
+        "beta", 0, "::1", director.port, held
+    )
+    for key, owner in ((held, "beta"), (director.store.public(), "alpha")):
         with pytest.raises(CommandRejectedError, match=f"already belongs to {owner}"):
-            it.admission.entry("gamma", "gamma", 0, key)
+            director.admission.entry("gamma", "gamma", 0, key)
 
 
 def test_cluster_without_keys_accepts_only_loopback_hosts(tmp_path: Path) -> None:
@@ -223,13 +225,13 @@ def test_joining_host_receives_several_rules_files_as_one(tmp_path: Path) -> Non
         '<root><application name="shop"><programs><program name="db">'
         "<identifiers>all</identifiers></program></programs></application></root>"
     )
-    it = Director(tmp_path, True, rules_files=str(tmp_path / "?.xml"))
-    conf = it.host("gamma")
+    director = Director(tmp_path, True, rules_files=str(tmp_path / "?.xml"))
+    conf = director.host("gamma")
 
     async def scenario() -> None:
-        assert await it.join(it.admission.invite(60), conf) == ""
+        assert await director.join(director.admission.invite(60), conf) == ""
 
-    run_scenario(it, scenario)
+    run_scenario(director, scenario)
     data = Path(key_target_of(conf).settings.rules_file or "").read_bytes()
     rules = parse_rules(data, "rules.xml", None)[0]
     assert rules.process("shop", "db").addresses == ("alpha", "gamma", "@gpu")
@@ -238,27 +240,29 @@ def test_joining_host_receives_several_rules_files_as_one(tmp_path: Path) -> Non
 def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Path) -> None:
     (tmp_path / "rules.xml").write_text("<root/>")
     shared = {"quorum": "2", "auto_fence": "true", "starting_strategy": "LESS_LOADED"}
-    it = Director(
+    director = Director(
         tmp_path, True, rules_file=str(tmp_path / "rules.xml"), tick_period="0.25", **shared
     )
-    it.store.add_pending("beta", KEY)
-    conf = it.host("gamma")
+    director.store.add_pending("beta", KEY)
+    conf = director.host("gamma")
     before = Path(conf).read_bytes()
 
     async def scenario() -> None:
-        assert await it.join(it.admission.invite(60), conf) == ""
-        assert "already belongs to a cluster" in await it.join(it.admission.invite(60), conf)
+        assert await director.join(director.admission.invite(60), conf) == ""
+        assert "already belongs to a cluster" in await director.join(
+            director.admission.invite(60), conf
+        )
 
-    run_scenario(it, scenario)
+    run_scenario(director, scenario)
     target = key_target_of(conf)
     state_dir = Path(target.settings.state_dir or "")
-    assert target.store.public() == it.roster[-1].key
-    assert target.store.peers() == {**it.store.peers(), "alpha": it.store.public()}
+    assert target.store.public() == director.roster[-1].key
+    assert target.store.peers() == {**director.store.peers(), "alpha": director.store.public()}
     assert target.store.pending_keys() == {"beta": KEY}
     assert Path(target.settings.rules_file or "").read_text() == "<root/>"
     assert target.settings.tick_period_s == 0.25
     for option in shared:
-        assert getattr(target.settings, option) == getattr(it.settings, option)
+        assert getattr(target.settings, option) == getattr(director.settings, option)
     (state_dir / "roster.json").unlink()
     assert key_target_of(conf).names == ["alpha", "beta", "gamma"], "it never leads alone"
     leave_cluster(conf, force=False)
@@ -267,36 +271,38 @@ def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Pat
 
 
 def test_invitation_can_be_used_once_and_expires(tmp_path: Path) -> None:
-    it = Director(tmp_path)
-    gamma = it.host("gamma")
-    delta = it.host("delta")
+    director = Director(tmp_path)
+    gamma = director.host("gamma")
+    delta = director.host("delta")
 
     async def scenario() -> None:
-        line = it.admission.invite(60)
-        short = it.admission.invite(1)
-        assert "the name is taken" in await it.join(line, gamma, "beta")
-        assert "beta is already another host's name" in await it.join(
-            line, it.host("beta"), "other"
+        line = director.admission.invite(60)
+        short = director.admission.invite(1)
+        assert "the name is taken" in await director.join(line, gamma, "beta")
+        assert "beta is already another host's name" in await director.join(
+            line, director.host("beta"), "other"
         )
-        assert "sets quorum" in await it.join(line, it.host("own", "[supvisors]\nquorum = 1"))
-        assert await it.join(line, gamma) == ""
+        assert "sets quorum" in await director.join(
+            line, director.host("own", "[supvisors]\nquorum = 1")
+        )
+        assert await director.join(line, gamma) == ""
         for _ in range(2):
-            assert "was already used by gamma" in await it.join(line, delta)
-        for lines in (it.log.lines, list(map(str, it.admission.warnings()))):
+            assert "was already used by gamma" in await director.join(line, delta)
+        for lines in (director.log.lines, list(map(str, director.admission.warnings()))):
             for words in ("the name is taken", "was already used by gamma"):
                 assert sum(words in each for each in lines) == 1
-        it.later_s = 61
-        assert "has expired" in await it.join(short, delta)
+        director.later_s = 61
+        assert "has expired" in await director.join(short, delta)
         old = msgspec.structs.replace(read_invitation(short), expires_s=1)
-        assert "has expired" in await it.join(old.line, delta)
-        it.later_s = 3601
-        it.admission.poll()
-        assert "cannot connect to the invitation port" in await it.join(line, delta)
-        it.admission.invite(60)
-        assert "belongs to another cluster" in await it.join(line, delta)
+        assert "has expired" in await director.join(old.line, delta)
+        director.later_s = 3601
+        director.admission.poll()
+        assert "cannot connect to the invitation port" in await director.join(line, delta)
+        director.admission.invite(60)
+        assert "belongs to another cluster" in await director.join(line, delta)
 
-    run_scenario(it, scenario)
-    assert [entry.name for entry in it.roster] == ["alpha", "beta", "gamma"]
+    run_scenario(director, scenario)
+    assert [entry.name for entry in director.roster] == ["alpha", "beta", "gamma"]
 
 
 @pytest.mark.parametrize("is_console", [False, True])
@@ -350,10 +356,10 @@ def test_only_an_invitation_for_its_name_admits_a_console(tmp_path: Path, has_ke
 
 
 def test_join_requires_the_secret_and_may_be_retried(tmp_path: Path) -> None:
-    it = Director(tmp_path)
+    director = Director(tmp_path)
 
     async def scenario() -> None:
-        invitation = read_invitation(it.admission.invite(60))
+        invitation = read_invitation(director.admission.invite(60))
 
         async def refusal(data: bytes) -> str:
             return decode_welcome(
@@ -367,9 +373,9 @@ def test_join_requires_the_secret_and_may_be_retried(tmp_path: Path) -> None:
             assert "cannot be decoded" in await refusal(data)
         for wrong in (replace(asked, secret=b""), replace(asked, name="a b")):
             assert await refusal(encode_join(wrong))
-        assert len(it.roster) == 2
+        assert len(director.roster) == 2
         assert [await refusal(encode_join(asked)) for _ in range(2)] == ["", ""]
         assert "was already used" in await refusal(encode_join(replace(asked, key=new_pair()[0])))
-        assert len(it.roster) == 3
+        assert len(director.roster) == 3
 
-    run_scenario(it, scenario)
+    run_scenario(director, scenario)

@@ -142,14 +142,14 @@ RunScenario = Callable[[Scenario], None]
 
 
 def test_stop_of_an_orphan_is_ignored_if_it_names_another_run_id(run_scenario: RunScenario) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("one", STAYS)
-        keeper = it.keep()
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("one", STAYS)
+        keeper = orphans.keep()
         await keeper.do("stop", namespec="g:one", run=RunCommand("b", 1))
-        assert it.states("one") == []
+        assert orphans.states("one") == []
         await keeper.do("stop", namespec="g:one", run=RunCommand("b", 2))
-        await it.until(it.ended.is_set)
-        end = it.reported[-1]
+        await orphans.until(orphans.ended.is_set)
+        end = orphans.reported[-1]
         assert isinstance(end, ProcessChanged)
         assert end.report is not None
         assert end.report.run is not None
@@ -161,29 +161,29 @@ def test_stop_of_an_orphan_is_ignored_if_it_names_another_run_id(run_scenario: R
 def test_each_orphan_exit_is_reported_once_and_the_last_one_ends_the_keeper(
     run_scenario: RunScenario,
 ) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("one", STAYS)
-        it.spawn("two", STAYS, S.STARTING)
-        it.keep()
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("one", STAYS)
+        orphans.spawn("two", STAYS, S.STARTING)
+        orphans.keep()
         # Changes that supervisord did not report come first, and its death comes last.
-        assert [type(reported) for reported in it.reported] == [
+        assert [type(reported) for reported in orphans.reported] == [
             ProcessChanged,
             ReportsChanged,
             SupervisordDied,
         ]
-        assert it.states("two") == [S.RUNNING]
-        it.running["one"].kill()
-        await it.until(lambda: it.states("one") == [S.EXITED])
-        end = it.reported[-1]
+        assert orphans.states("two") == [S.RUNNING]
+        orphans.running["one"].kill()
+        await orphans.until(lambda: orphans.states("one") == [S.EXITED])
+        end = orphans.reported[-1]
         assert isinstance(end, ProcessChanged)
         assert (end.seq, end.number, end.boot) == (10, 7, "b")
         assert (end.expected, end.again, end.cause.text) == (False, False, "a test")
         assert end.exit is not None
         assert "exit status unknown" in end.exit.spawn_error
-        assert not it.ended.is_set()
-        it.running["two"].kill()
-        await it.until(it.ended.is_set)
-        assert it.states("two") == [S.RUNNING, S.EXITED]
+        assert not orphans.ended.is_set()
+        orphans.running["two"].kill()
+        await orphans.until(orphans.ended.is_set)
+        assert orphans.states("two") == [S.RUNNING, S.EXITED]
 
     run_scenario(scenario)
 
@@ -191,16 +191,16 @@ def test_each_orphan_exit_is_reported_once_and_the_last_one_ends_the_keeper(
 def test_processes_that_are_already_gone_are_reported_immediately(
     run_scenario: RunScenario,
 ) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.know("ran", S.RUNNING, GONE_PID)
-        it.know("began", S.STARTING, GONE_PID)
-        it.know("stopped", S.STOPPING, GONE_PID)
-        it.know("tried", S.BACKOFF)
-        it.know("crashed", S.EXITED, again=True)
-        it.know("rests", S.STOPPED)
-        it.keep()
-        assert it.ended.is_set()
-        reported = {info.name: it.states(info.name) for info in it.infos}
+    async def scenario(orphans: Orphans) -> None:
+        orphans.know("ran", S.RUNNING, GONE_PID)
+        orphans.know("began", S.STARTING, GONE_PID)
+        orphans.know("stopped", S.STOPPING, GONE_PID)
+        orphans.know("tried", S.BACKOFF)
+        orphans.know("crashed", S.EXITED, again=True)
+        orphans.know("rests", S.STOPPED)
+        orphans.keep()
+        assert orphans.ended.is_set()
+        reported = {info.name: orphans.states(info.name) for info in orphans.infos}
         assert reported == {
             "ran": [S.EXITED],
             "began": [S.EXITED],
@@ -216,22 +216,24 @@ def test_processes_that_are_already_gone_are_reported_immediately(
 def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
     run_scenario: RunScenario,
 ) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("stubborn", STUBBORN, stopwaitsecs=1)
-        child = int(it.spawn("leader", LEADER, stopsignal=int(signal.SIGINT), stopasgroup=True))
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("stubborn", STUBBORN, stopwaitsecs=1)
+        child = int(
+            orphans.spawn("leader", LEADER, stopsignal=int(signal.SIGINT), stopasgroup=True)
+        )
         child_started = start_time(child)
         assert child_started is not None
-        keeper = it.keep()
+        keeper = orphans.keep()
         for name in ("stubborn", "leader", "leader"):
             done = await keeper.do("stop", namespec=f"g:{name}", cause=BY_COMMAND)
             assert done.fault == ""
-        await it.until(it.ended.is_set)
+        await orphans.until(orphans.ended.is_set)
         for name in ("stubborn", "leader"):
-            assert it.states(name) == [S.STOPPING, S.STOPPED]
-        await it.until(lambda: start_time(child) != child_started)
-        assert it.running["stubborn"].wait() == -signal.SIGKILL
-        assert isinstance(it.reported[-1], ProcessChanged)
-        assert it.reported[-1].cause == BY_COMMAND
+            assert orphans.states(name) == [S.STOPPING, S.STOPPED]
+        await orphans.until(lambda: start_time(child) != child_started)
+        assert orphans.running["stubborn"].wait() == -signal.SIGKILL
+        assert isinstance(orphans.reported[-1], ProcessChanged)
+        assert orphans.reported[-1].cause == BY_COMMAND
 
     run_scenario(scenario)
 
@@ -239,13 +241,15 @@ def test_orphan_is_stopped_with_its_configured_signal_and_timeout(
 def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(
     run_scenario: RunScenario,
 ) -> None:
-    async def scenario(it: Orphans) -> None:
+    async def scenario(orphans: Orphans) -> None:
         names = ("unmanaged", "managed")
-        children = [int(it.spawn(name, LEADER, killasgroup=True, stopwaitsecs=1)) for name in names]
-        keeper = it.keep()
+        children = [
+            int(orphans.spawn(name, LEADER, killasgroup=True, stopwaitsecs=1)) for name in names
+        ]
+        keeper = orphans.keep()
         for name in names:
             await keeper.do("stop", namespec=f"g:{name}")
-        await it.until(it.ended.is_set)
+        await orphans.until(orphans.ended.is_set)
         survivors = [pid for pid in children if start_time(pid) is not None]
         for pid in survivors:
             os.kill(pid, signal.SIGKILL)
@@ -259,15 +263,15 @@ def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(
 def test_process_group_of_a_service_ends_with_it(
     run_scenario: RunScenario, crashes: bool, is_stubborn: bool
 ) -> None:
-    async def scenario(it: Orphans) -> None:
+    async def scenario(orphans: Orphans) -> None:
         code = "import signal; signal.signal(15, signal.SIG_IGN); " * is_stubborn + LEADER
-        child = int(it.spawn("service", code, stopwaitsecs=1 if is_stubborn else 600))
-        keeper = it.keep()
+        child = int(orphans.spawn("service", code, stopwaitsecs=1 if is_stubborn else 600))
+        keeper = orphans.keep()
         if crashes:
-            it.running["service"].kill()
+            orphans.running["service"].kill()
         else:
             await keeper.do("stop", namespec="g:service")
-        await it.until(it.ended.is_set)
+        await orphans.until(orphans.ended.is_set)
         if start_time(child) is not None:
             os.kill(child, signal.SIGKILL)
             pytest.fail("the child has survived")
@@ -276,19 +280,19 @@ def test_process_group_of_a_service_ends_with_it(
 
 
 def test_orphan_that_was_stopping_is_killed_after_stopwaitsecs(run_scenario: RunScenario) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("stubborn", STUBBORN, S.STOPPING, stopwaitsecs=1)
-        it.keep()
-        await it.until(it.ended.is_set)
-        assert it.states("stubborn") == [S.STOPPED]
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("stubborn", STUBBORN, S.STOPPING, stopwaitsecs=1)
+        orphans.keep()
+        await orphans.until(orphans.ended.is_set)
+        assert orphans.states("stubborn") == [S.STOPPED]
 
     run_scenario(scenario)
 
 
 def test_keeper_rejects_starts_and_stops_of_unknown_processes(run_scenario: RunScenario) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("one", STAYS)
-        keeper = it.keep()
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("one", STAYS)
+        keeper = orphans.keep()
         refused = await keeper.do("start", namespec="g:one", cause="", extra_args="")
         assert (refused.fault, refused.text[:30]) == ("FAILED", "the supervisord on alpha is de")
         unknown = await keeper.do("stop", namespec="g:two")
@@ -301,27 +305,27 @@ def test_keeper_rejects_starts_and_stops_of_unknown_processes(run_scenario: RunS
 def test_keeper_reports_nothing_if_a_new_supervisord_took_over_first(
     run_scenario: RunScenario,
 ) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("one", STAYS)
-        it.know("two", S.RUNNING, GONE_PID)
-        it.keep(is_ours=False)
-        assert it.ended.is_set()
-        assert (it.leaves_alone, it.reported) == (True, [])
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("one", STAYS)
+        orphans.know("two", S.RUNNING, GONE_PID)
+        orphans.keep(is_ours=False)
+        assert orphans.ended.is_set()
+        assert (orphans.leaves_alone, orphans.reported) == (True, [])
 
     run_scenario(scenario)
 
 
 def test_keeper_falls_back_to_the_snapshot_without_a_pid_table(run_scenario: RunScenario) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("one", STAYS)
-        it.know("two", S.RUNNING, GONE_PID)
-        it.pid_table.mkdir()
-        reported = PeerSnapshot("b", 7, tuple(it.infos))
-        keeper = OrphanKeeper("alpha", reported, it.reported.append, it.end, Log())
-        keeper.start(str(it.pid_table), 1)
-        assert it.states("one") == []
-        assert it.states("two") == [S.EXITED]
-        assert not it.ended.is_set()
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("one", STAYS)
+        orphans.know("two", S.RUNNING, GONE_PID)
+        orphans.pid_table.mkdir()
+        reported = PeerSnapshot("b", 7, tuple(orphans.infos))
+        keeper = OrphanKeeper("alpha", reported, orphans.reported.append, orphans.end, Log())
+        keeper.start(str(orphans.pid_table), 1)
+        assert orphans.states("one") == []
+        assert orphans.states("two") == [S.EXITED]
+        assert not orphans.ended.is_set()
         keeper.close()
 
     run_scenario(scenario)
@@ -329,9 +333,9 @@ def test_keeper_falls_back_to_the_snapshot_without_a_pid_table(run_scenario: Run
 
 @pytest.mark.needs("root")
 def test_stop_without_permission_fails_with_a_hint_to_run_kill(run_scenario: RunScenario) -> None:
-    async def scenario(it: Orphans) -> None:
-        it.spawn("one", STAYS)
-        keeper = it.keep()
+    async def scenario(orphans: Orphans) -> None:
+        orphans.spawn("one", STAYS)
+        keeper = orphans.keep()
         nobody = pwd.getpwnam("nobody").pw_uid
         os.setresuid(nobody, nobody, 0)
         try:
@@ -339,8 +343,8 @@ def test_stop_without_permission_fails_with_a_hint_to_run_kill(run_scenario: Run
         finally:
             os.setresuid(0, 0, 0)
         assert done.fault == "FAILED"
-        assert f"run 'kill {it.running['one'].pid}' on that host" in done.text
-        assert it.states("one") == []
+        assert f"run 'kill {orphans.running['one'].pid}' on that host" in done.text
+        assert orphans.states("one") == []
         keeper.close()
 
     run_scenario(scenario)

@@ -16,7 +16,7 @@ from supvisors.bus.zmq.handshakes import HandshakeLog
 from supvisors.bus.zmq.sockets import SocketSecurity as SecurityContract
 from supvisors.keys import Keys
 from supvisors.system.log import line
-from tests.support.recording_log import RecordingLog
+from tests.support.warning_log import WarningLog
 
 pytestmark = pytest.mark.slow  # handshakes take their time
 
@@ -39,7 +39,7 @@ class Host:
     def __init__(self, name: str) -> None:
         self.name = name
         self.keys = Keys(*pair(), peers={}, clients={})
-        self.log = RecordingLog()
+        self.log = WarningLog()
         self.context: zmq.Context[Any] = zmq.Context()
         self.sockets: list[Socket] = []
         self._security: CurveSecurity | None = None
@@ -560,7 +560,7 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
 
 
 def test_logging_of_rejected_keys_is_rate_limited() -> None:
-    log = RecordingLog()
+    log = WarningLog()
     now = 0.0
     complaints = HandshakeLog(log, lambda: now)
     for number in range(1000):

@@ -90,7 +90,7 @@ def test_a_director_of_a_star_disconnects_a_flooding_member_for_a_while(
 
 
 @dataclass
-class Cluster:
+class FloodedDirector:
     """A director, a member that keeps the limit, and a connection with the credential of `m`."""
 
     hosts: NatsHosts
@@ -138,7 +138,7 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[Cluster]:
+def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[FloodedDirector]:
     with servers(tmp_path, 1, started=False) as nats_servers:
         port = free_port()
         users = nats_servers.users(
@@ -151,7 +151,7 @@ def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[Cluster]:
             for name in ("alpha", "other")
         )
         with closing(RawUser(nats_servers.urls[0], nats_servers.seed_of("m"))) as flooder:
-            made = Cluster(hosts, nats_servers, port, alpha, other, flooder)
+            made = FloodedDirector(hosts, nats_servers, port, alpha, other, flooder)
             made.wait_for_heartbeat(other)
             yield made
 
@@ -164,7 +164,7 @@ def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[Cluster]:
 )
 @pytest.mark.also_in("live-long")
 def test_nats_server_stops_delivering_messages_of_a_host_that_exceeds_the_rate_limit(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, limit: int, data: bytes
+    cluster: FloodedDirector, monkeypatch: pytest.MonkeyPatch, limit: int, data: bytes
 ) -> None:
     monkeypatch.setattr(flood_limit, "MUTE_MIN_S", 600)
     monkeypatch.setattr(flood_limit, "MESSAGES_MAX", limit)
@@ -185,7 +185,7 @@ def test_nats_server_stops_delivering_messages_of_a_host_that_exceeds_the_rate_l
 
 
 @pytest.mark.slow
-def test_a_member_is_received_again_after_a_single_burst(cluster: Cluster) -> None:
+def test_a_member_is_received_again_after_a_single_burst(cluster: FloodedDirector) -> None:
     cluster.send([cluster.hosts.subjects.broadcast("m", "rec")], MESSAGES_MAX + 1)
     cluster.hosts.until(lambda: ("m", FLOODED) in cluster.alpha.bus.counts)
     cluster.wait_for_heartbeat(cluster.start("m"))
@@ -193,7 +193,7 @@ def test_a_member_is_received_again_after_a_single_burst(cluster: Cluster) -> No
 
 @pytest.mark.slow
 def test_the_server_delivers_nothing_of_a_fenced_member_until_it_is_unfenced(
-    cluster: Cluster,
+    cluster: FloodedDirector,
 ) -> None:
     hosts = cluster.hosts
     alpha = cluster.alpha
@@ -213,7 +213,7 @@ def test_the_server_delivers_nothing_of_a_fenced_member_until_it_is_unfenced(
 
 @pytest.mark.slow
 def test_director_heartbeats_and_lease_writes_are_not_delayed_by_a_member_backlog(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: FloodedDirector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     backlog = 100_000
     monkeypatch.setattr(flood_limit, "MESSAGES_MAX", 2 * backlog)
@@ -229,7 +229,7 @@ def test_director_heartbeats_and_lease_writes_are_not_delayed_by_a_member_backlo
 
 @pytest.mark.slow
 def test_silence_is_not_timed_while_a_backlog_delays_the_heartbeats_of_members(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: FloodedDirector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The lease is renewed meanwhile, so the master could otherwise declare the members lost."""
     hosts = cluster.hosts
@@ -256,7 +256,7 @@ class SlowList(list[Any]):
 @pytest.mark.slow
 @pytest.mark.long("live-long")
 def test_director_reports_and_reopens_its_lost_nats_connection_for_member_traffic(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: FloodedDirector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The server disconnects a slow consumer. No member may become SILENT because of that."""
     monkeypatch.setattr(flood_limit, "MESSAGES_MAX", 10**9)

@@ -17,12 +17,12 @@ TOO_MUCH = ("beta", "rate limit exceeded")
 
 
 def test_bucket_allows_a_burst_and_then_a_fixed_rate() -> None:
-    it = TokenBucket()
+    bucket = TokenBucket()
     size = 100_000
-    assert sum(it.consume(size, NOW_MS) for _ in range(2000)) == BURST_BYTES // size
-    assert sum(it.consume(size, NOW_MS + 1000) for _ in range(2000)) == BYTES_PER_S // size
-    assert not it.consume(size, NOW_MS), "the clock was set back"
-    assert it.consume(size, NOW_MS + 1000)
+    assert sum(bucket.consume(size, NOW_MS) for _ in range(2000)) == BURST_BYTES // size
+    assert sum(bucket.consume(size, NOW_MS + 1000) for _ in range(2000)) == BYTES_PER_S // size
+    assert not bucket.consume(size, NOW_MS), "the clock was set back"
+    assert bucket.consume(size, NOW_MS + 1000)
 
 
 def test_flooding_peer_is_rate_limited_except_for_its_heartbeats(

@@ -361,23 +361,26 @@ def test_prints_a_notice_when_connected_but_no_event_arrives(publisher: Publishe
     )
 
 
-def disconnect_after_subscribing(it: PublisherHarness) -> None:
+def disconnect_after_subscribing(harness: PublisherHarness) -> None:
     """Disconnect the surplus client only after it has subscribed, as the CURVE port may do."""
-    for client in list(it.port._connections.values())[3:]:
-        if client.fd in it.port._registrations._topics:
-            it.port._disconnect(client)
-    it.run_once()
+    for client in list(harness.port._connections.values())[3:]:
+        if client.fd in harness.port._registrations._topics:
+            harness.port._disconnect(client)
+    harness.run_once()
 
 
-def disconnect_before_subscribing(it: PublisherHarness, proxy: socket.socket) -> None:
+def disconnect_before_subscribing(harness: PublisherHarness, proxy: socket.socket) -> None:
     """Forward a pending connection to the publisher, which closes it before the client sends."""
     if select.select([proxy], [], [], 0)[0]:
-        with proxy.accept()[0] as here, socket.create_connection((HOST, it.port_number)) as there:
-            it.until(lambda: select.select([there], [], [], 0)[0])
+        with (
+            proxy.accept()[0] as here,
+            socket.create_connection((HOST, harness.port_number)) as there,
+        ):
+            harness.until(lambda: select.select([there], [], [], 0)[0])
             while stderr_text := there.recv(4096):
                 with suppress(ConnectionError):  # the command has ended
                     here.sendall(stderr_text)
-                it.until(lambda: select.select([there], [], [], 0)[0])
+                harness.until(lambda: select.select([there], [], [], 0)[0])
 
 
 @pytest.mark.parametrize("is_let_in_first", [True, False])
@@ -388,17 +391,17 @@ def test_reports_that_the_publisher_has_too_many_connections(
     if not is_let_in_first:  # otherwise the command and its diagnosis would compete for one slot
         monkeypatch.setattr(port, "CONNECTIONS_MAX", 3)
     monkeypatch.setattr("supvisors.publisher.publisher.Publisher._send_snapshot", lambda *_: None)
-    with publisher_harness() as it, socket.create_server((HOST, 0)) as proxy:
+    with publisher_harness() as harness, socket.create_server((HOST, 0)) as proxy:
         for _ in range(3):
-            it.client(b"event")
-        it.until(lambda: len(it.port._connections) == 3)
-        number = it.port_number if is_let_in_first else proxy.getsockname()[1]
+            harness.client(b"event")
+        harness.until(lambda: len(harness.port._connections) == 3)
+        number = harness.port_number if is_let_in_first else proxy.getsockname()[1]
         process = start("events", "--port", str(number), "--seconds", str(HINT_DELAY_S + 2))
         while process.poll() is None:
             if is_let_in_first:
-                disconnect_after_subscribing(it)
+                disconnect_after_subscribing(harness)
             else:
-                disconnect_before_subscribing(it, proxy)
+                disconnect_before_subscribing(harness, proxy)
             time.sleep(0.05)
         _, stderr_text = process.communicate()
     assert process.returncode == 1, stderr_text

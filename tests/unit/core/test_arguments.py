@@ -24,7 +24,7 @@ GIVEN = "one 'two three'"
 
 
 @pytest.fixture
-def it() -> ManagedCluster:
+def cluster() -> ManagedCluster:
     """Return a cluster where web was stopped and then started with extra arguments."""
     moved = RunningFailureStrategy.RESTART_PROCESS
     rules = {
@@ -40,15 +40,17 @@ def it() -> ManagedCluster:
     return made
 
 
-def starts(it: ManagedCluster, name: str = WEB) -> list[str]:
+def starts(cluster: ManagedCluster, name: str = WEB) -> list[str]:
     """Return the arguments of all starts of a process so far."""
-    return [sent.argument for sent in it.done if (sent.action, sent.namespec) == ("start", name)]
+    return [
+        sent.argument for sent in cluster.done if (sent.action, sent.namespec) == ("start", name)
+    ]
 
 
-def test_restart_after_a_crash_keeps_the_extra_arguments(it: ManagedCluster) -> None:
-    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
-    it.execute_all()
-    assert starts(it)[2:] == [GIVEN]
+def test_restart_after_a_crash_keeps_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [GIVEN]
 
 
 @pytest.mark.parametrize(
@@ -61,107 +63,107 @@ def test_restart_after_a_crash_keeps_the_extra_arguments(it: ManagedCluster) -> 
     ],
 )
 def test_restart_or_drain_keeps_the_extra_arguments(
-    it: ManagedCluster, action: RequestAction, name: str
+    cluster: ManagedCluster, action: RequestAction, name: str
 ) -> None:
-    it.ask_master(action, name)
-    it.execute_all()
-    assert starts(it)[2:] == [GIVEN]
+    cluster.ask_master(action, name)
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [GIVEN]
 
 
-def test_failover_keeps_the_extra_arguments(it: ManagedCluster) -> None:
-    it.ask_master("drain", LOCAL)
-    it.execute_all()
-    assert it.where(WEB) == ("beta",)
-    it.lose("beta")
-    it.execute_all()
-    assert it.where(WEB) != ()
-    assert starts(it)[2:] == [GIVEN, GIVEN]
+def test_failover_keeps_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.ask_master("drain", LOCAL)
+    cluster.execute_all()
+    assert cluster.where(WEB) == ("beta",)
+    cluster.lose("beta")
+    cluster.execute_all()
+    assert cluster.where(WEB) != ()
+    assert starts(cluster)[2:] == [GIVEN, GIVEN]
 
 
-def test_restart_with_new_arguments_replaces_the_old_ones(it: ManagedCluster) -> None:
-    it.ask_master("restart_process", WEB, argument="other")
-    it.ask_master("restart_application", "shop")
-    it.execute_all()
-    it.ask_master("restart_application", "shop")
-    it.execute_all()
-    assert starts(it)[2:] == ["other", "other"]
+def test_restart_with_new_arguments_replaces_the_old_ones(cluster: ManagedCluster) -> None:
+    cluster.ask_master("restart_process", WEB, argument="other")
+    cluster.ask_master("restart_application", "shop")
+    cluster.execute_all()
+    cluster.ask_master("restart_application", "shop")
+    cluster.execute_all()
+    assert starts(cluster)[2:] == ["other", "other"]
 
 
 @pytest.mark.parametrize("ends", ["stop_application", "stop", "command"])
-def test_stop_clears_the_extra_arguments(it: ManagedCluster, ends: str) -> None:
+def test_stop_clears_the_extra_arguments(cluster: ManagedCluster, ends: str) -> None:
     match ends:
         case "stop_application":
-            it.ask_master("stop_application", "shop")
+            cluster.ask_master("stop_application", "shop")
         case "stop":
-            it.set_intent("stopped", WEB)
+            cluster.set_intent("stopped", WEB)
         case _:
-            it.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    it.execute_all()
-    it.ask_master("start_application", "shop")
-    it.execute_all()
-    assert starts(it)[2:] == [""]
+            cluster.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    cluster.execute_all()
+    cluster.ask_master("start_application", "shop")
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [""]
 
 
-def test_stop_of_a_disabled_program_clears_the_extra_arguments(it: ManagedCluster) -> None:
-    it.set_intent("disabled", WEB)
-    it.set_intent("stopped", WEB)
-    it.execute_all()
-    it.set_intent("auto", WEB)
-    it.ask_master("start_application", "shop")
-    it.execute_all()
-    assert starts(it)[2:] == [""]
+def test_stop_of_a_disabled_program_clears_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.set_intent("disabled", WEB)
+    cluster.set_intent("stopped", WEB)
+    cluster.execute_all()
+    cluster.set_intent("auto", WEB)
+    cluster.ask_master("start_application", "shop")
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [""]
 
 
-def test_disable_and_enable_keep_the_extra_arguments(it: ManagedCluster) -> None:
-    it.set_intent("disabled", WEB)
-    it.set_intent("auto", WEB)
-    it.ask_master("restart_application", "shop")
-    it.execute_all()
-    assert starts(it)[2:] == [GIVEN]
+def test_disable_and_enable_keep_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.set_intent("disabled", WEB)
+    cluster.set_intent("auto", WEB)
+    cluster.ask_master("restart_application", "shop")
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [GIVEN]
 
 
-def test_direct_start_sets_the_extra_arguments(it: ManagedCluster) -> None:
-    it.set_intent("stopped", WEB)
-    it.execute_all()
-    it.handle_input(DirectCommand(101, (WEB,), "-v"))
-    it.execute_all()
-    it.ask_master("restart_application", "shop")
-    it.execute_all()
-    assert starts(it)[2:] == ["-v", "-v"]
+def test_direct_start_sets_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.set_intent("stopped", WEB)
+    cluster.execute_all()
+    cluster.handle_input(DirectCommand(101, (WEB,), "-v"))
+    cluster.execute_all()
+    cluster.ask_master("restart_application", "shop")
+    cluster.execute_all()
+    assert starts(cluster)[2:] == ["-v", "-v"]
 
 
-def test_supervisorctl_start_clears_the_extra_arguments(it: ManagedCluster) -> None:
-    it.report_states(WEB, LOCAL, S.EXITED)
-    it.report_states(WEB, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
-    it.ask_master("restart_application", "shop")
-    it.execute_all()
-    assert starts(it)[2:] == [""]
+def test_supervisorctl_start_clears_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.report_states(WEB, LOCAL, S.EXITED)
+    cluster.report_states(WEB, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    cluster.ask_master("restart_application", "shop")
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [""]
 
 
-def test_update_keeps_the_extra_arguments(it: ManagedCluster) -> None:
-    it.seconds(1)  # so that its last start was seen
-    it.update(LOCAL, ["web"])
-    it.seconds(2)
-    it.execute_all()
-    assert starts(it)[2:] == [GIVEN]
+def test_update_keeps_the_extra_arguments(cluster: ManagedCluster) -> None:
+    cluster.seconds(1)  # so that its last start was seen
+    cluster.update(LOCAL, ["web"])
+    cluster.seconds(2)
+    cluster.execute_all()
+    assert starts(cluster)[2:] == [GIVEN]
 
 
 def test_unmanaged_program_keeps_its_extra_arguments_until_it_is_stopped(
-    it: ManagedCluster,
+    cluster: ManagedCluster,
 ) -> None:
-    it.ask_master("start_process", TOOL, argument="-v")
-    it.execute_all()
-    it.ask_master("restart_process", TOOL)
-    it.execute_all()
-    it.set_intent("stopped", TOOL)
-    it.execute_all()
-    it.ask_master("start_process", TOOL)
-    it.execute_all()
-    assert starts(it, TOOL) == ["-v", "-v", ""]
+    cluster.ask_master("start_process", TOOL, argument="-v")
+    cluster.execute_all()
+    cluster.ask_master("restart_process", TOOL)
+    cluster.execute_all()
+    cluster.set_intent("stopped", TOOL)
+    cluster.execute_all()
+    cluster.ask_master("start_process", TOOL)
+    cluster.execute_all()
+    assert starts(cluster, TOOL) == ["-v", "-v", ""]
 
 
-def test_extra_arguments_are_stored_in_the_replicated_table(it: ManagedCluster) -> None:
-    kept = it.core.table.stored[DesiredState(WEB).key]
+def test_extra_arguments_are_stored_in_the_replicated_table(cluster: ManagedCluster) -> None:
+    kept = cluster.core.table.stored[DesiredState(WEB).key]
     assert isinstance(kept, DesiredState)
     assert kept.arguments.arguments == GIVEN
 
@@ -179,9 +181,9 @@ def shut(allowed: ExtraArgs, by_rule: bool = True) -> ManagedCluster:
     return made
 
 
-def ask_of(it: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived:
+def ask_of(cluster: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived:
     """Return a call from another host that starts web on alpha with extra arguments."""
-    heartbeat = it.core._coordinator.heartbeats.next_number - 1
+    heartbeat = cluster.core._coordinator.heartbeats.next_number - 1
     call = Call(
         f"{by}-{argument}",
         "start",
@@ -198,10 +200,10 @@ def ask_of(it: ManagedCluster, argument: str, by: str = "gamma") -> CallReceived
     )
 
 
-def test_cause_of_a_direct_start_is_formatted_by_the_called_host(it: ManagedCluster) -> None:
-    it.forget()
-    it.handle_input(ask_of(it, ""))
-    assert [each.cause for each in of(RunLocal, it.outputs)] == [
+def test_cause_of_a_direct_start_is_formatted_by_the_called_host(cluster: ManagedCluster) -> None:
+    cluster.forget()
+    cluster.handle_input(ask_of(cluster, ""))
+    assert [each.cause for each in of(RunLocal, cluster.outputs)] == [
         ProcessCause(
             CauseCode.OPERATOR, f"an operator started {WEB}", "start_process request gamma#1"
         )
@@ -213,51 +215,53 @@ def test_cause_of_a_direct_start_is_formatted_by_the_called_host(it: ManagedClus
 def test_arguments_from_another_host_are_accepted_only_if_extra_args_is_all(
     allowed: ExtraArgs, by_rule: bool
 ) -> None:
-    it = shut(allowed, by_rule)
-    it.forget()
-    it.handle_input(ask_of(it, "--other"))
+    cluster = shut(allowed, by_rule)
+    cluster.forget()
+    cluster.handle_input(ask_of(cluster, "--other"))
     is_all = allowed is ExtraArgs.ALL
-    assert [each.argument for each in of(RunLocal, it.outputs)] == ["--other"] * is_all
-    faults = [each.answer.text for each in of(SendCallResult, it.outputs)]
+    assert [each.argument for each in of(RunLocal, cluster.outputs)] == ["--other"] * is_all
+    faults = [each.answer.text for each in of(SendCallResult, cluster.outputs)]
     assert faults == [] if is_all else faults[0].startswith(f"{WEB} accepts")
-    it.forget()
-    it.handle_input(ask_of(it, ""))
-    assert [each.argument for each in of(RunLocal, it.outputs)] == [""]
+    cluster.forget()
+    cluster.handle_input(ask_of(cluster, ""))
+    assert [each.argument for each in of(RunLocal, cluster.outputs)] == [""]
 
 
 @pytest.mark.parametrize("allowed", [ExtraArgs.LOCAL, ExtraArgs.NONE])
 def test_master_rejects_restricted_extra_arguments(allowed: ExtraArgs) -> None:
-    it = shut(allowed)
-    response = it.response(it.ask_master("restart_process", WEB, argument=GIVEN))
+    cluster = shut(allowed)
+    response = cluster.response(cluster.ask_master("restart_process", WEB, argument=GIVEN))
     assert response is not None
     assert response.text.startswith(f"{WEB} accepts")
-    assert it.execute_all() == []
+    assert cluster.execute_all() == []
 
 
 def test_restricted_arguments_in_a_peers_desired_state_are_ignored() -> None:
-    it = shut(ExtraArgs.LOCAL)
+    cluster = shut(ExtraArgs.LOCAL)
     cause = Cause(10**10, CauseKind.START, arguments="--other")
-    it.handle_input(it.peers["gamma"].got(DesiredState(WEB, start=cause, arguments=cause)))
-    it.ask_master("restart_process", WEB)
-    it.execute_all()
-    assert starts(it) == ["", ""]
+    cluster.handle_input(
+        cluster.peers["gamma"].got(DesiredState(WEB, start=cause, arguments=cause))
+    )
+    cluster.ask_master("restart_process", WEB)
+    cluster.execute_all()
+    assert starts(cluster) == ["", ""]
 
 
 def test_local_arguments_apply_only_on_their_own_host() -> None:
-    it = shut(ExtraArgs.LOCAL)
-    it.set_intent("stopped", WEB)
-    it.execute_all()
-    it.handle_input(DirectCommand(101, (WEB,), "-v"))
-    it.execute_all()
-    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
-    it.execute_all()
-    assert starts(it)[1:] == ["-v", "-v"]
-    it.forget()
-    it.handle_input(ask_of(it, "", "beta"))  # as the next master does
-    assert [each.argument for each in of(RunLocal, it.outputs)] == ["-v"]
-    it.ask_master("drain", LOCAL)
-    it.execute_all()
-    assert (it.where(WEB), starts(it)[-1]) == (("beta",), "")
+    cluster = shut(ExtraArgs.LOCAL)
+    cluster.set_intent("stopped", WEB)
+    cluster.execute_all()
+    cluster.handle_input(DirectCommand(101, (WEB,), "-v"))
+    cluster.execute_all()
+    cluster.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    cluster.execute_all()
+    assert starts(cluster)[1:] == ["-v", "-v"]
+    cluster.forget()
+    cluster.handle_input(ask_of(cluster, "", "beta"))  # as the next master does
+    assert [each.argument for each in of(RunLocal, cluster.outputs)] == ["-v"]
+    cluster.ask_master("drain", LOCAL)
+    cluster.execute_all()
+    assert (cluster.where(WEB), starts(cluster)[-1]) == (("beta",), "")
 
 
 def test_a_peer_cannot_pass_its_arguments_off_as_the_masters_own() -> None:

@@ -24,10 +24,10 @@ WEB = "shop:web"
 
 def crashed(rules: dict[str, ProcessRule] | None = None, name: str = WEB) -> ManagedCluster:
     """Return shop with one crashed process that its supervisord is about to restart."""
-    it = ManagedCluster(rules or ranks(db=1, web=2))
-    it.execute_all()
-    it.report_states(name, LOCAL, S.EXITED, expected=False, again=True)
-    return it
+    cluster = ManagedCluster(rules or ranks(db=1, web=2))
+    cluster.execute_all()
+    cluster.report_states(name, LOCAL, S.EXITED, expected=False, again=True)
+    return cluster
 
 
 STOP_WEB = f"stop {WEB} at alpha"
@@ -51,24 +51,24 @@ START_WEB = f"start {WEB} at alpha"
 def test_commands_treat_a_process_awaiting_autorestart_as_running(
     action: RequestAction, name: str, commands: list[str]
 ) -> None:
-    it = crashed()
-    request = it.ask_master(action, name)
-    assert it.run_for(2) == commands
-    response = it.response(request)
+    cluster = crashed()
+    request = cluster.ask_master(action, name)
+    assert cluster.run_for(2) == commands
+    response = cluster.response(request)
     assert response is not None
     assert response.fault in ("", "ALREADY_STARTED")
     if action == "stop_application":
-        assert it.where(WEB) == ()
+        assert cluster.where(WEB) == ()
 
 
 @pytest.mark.parametrize("action", ["restart", "shutdown"])
 def test_cluster_shutdown_stops_a_process_awaiting_autorestart_in_order(
     action: RequestAction,
 ) -> None:
-    it = crashed()
-    it.ask_master(action)
-    it.seconds(1)
-    assert it.execute_all()[:2] == [STOP_WEB, STOP_DB]
+    cluster = crashed()
+    cluster.ask_master(action)
+    cluster.seconds(1)
+    assert cluster.execute_all()[:2] == [STOP_WEB, STOP_DB]
 
 
 @pytest.mark.parametrize(
@@ -83,17 +83,17 @@ def test_running_failure_strategy_stops_a_process_awaiting_autorestart(
 ) -> None:
     rules = ranks(db=1, web=2)
     rules[DB] = replace(rules[DB], running_failure_strategy=strategy)
-    it = crashed(rules)
-    it.report_states(DB, LOCAL, S.EXITED, expected=False)
-    assert it.run_for(2) == commands
+    cluster = crashed(rules)
+    cluster.report_states(DB, LOCAL, S.EXITED, expected=False)
+    assert cluster.run_for(2) == commands
 
 
 def test_process_awaiting_autorestart_counts_in_a_conflict() -> None:
-    it = ManagedCluster(ranks(web=1), policy=Policy(conciliation=ConciliationStrategy.STOP))
-    it.execute_all()
-    it.report_states(WEB, LOCAL, S.EXITED, expected=False, again=True)
-    it.report_states(WEB, "beta", S.STARTING, S.RUNNING)
-    assert it.run_for(2) == [STOP_WEB, f"stop {WEB} at beta"]
+    cluster = ManagedCluster(ranks(web=1), policy=Policy(conciliation=ConciliationStrategy.STOP))
+    cluster.execute_all()
+    cluster.report_states(WEB, LOCAL, S.EXITED, expected=False, again=True)
+    cluster.report_states(WEB, "beta", S.STARTING, S.RUNNING)
+    assert cluster.run_for(2) == [STOP_WEB, f"stop {WEB} at beta"]
 
 
 def test_starting_failure_strategy_stops_a_process_awaiting_autorestart() -> None:
@@ -101,11 +101,11 @@ def test_starting_failure_strategy_stops_a_process_awaiting_autorestart() -> Non
     rules[WEB] = replace(
         rules[WEB], addresses=(LOCAL,), starting_failure_strategy=StartingFailureStrategy.STOP
     )
-    it = ManagedCluster(rules)
-    it.execute_first()
-    it.answers[WEB] = (S.STARTING, S.BACKOFF, S.FATAL)
-    it.report_states(DB, LOCAL, S.EXITED, expected=False, again=True)
-    assert it.execute_all() == [START_WEB, STOP_DB]
+    cluster = ManagedCluster(rules)
+    cluster.execute_first()
+    cluster.answers[WEB] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.report_states(DB, LOCAL, S.EXITED, expected=False, again=True)
+    assert cluster.execute_all() == [START_WEB, STOP_DB]
 
 
 def test_process_awaiting_autorestart_fails_over_when_its_host_is_lost() -> None:
@@ -114,8 +114,8 @@ def test_process_awaiting_autorestart_fails_over_when_its_host_is_lost() -> None
         addresses=("beta", "gamma"),
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
     )
-    it = ManagedCluster({WEB: rule})
-    it.execute_all()
-    it.report_states(WEB, "beta", S.EXITED, expected=False, again=True)
-    it.lose("beta")
-    assert it.run_for(2) == [f"start {WEB} at gamma"]
+    cluster = ManagedCluster({WEB: rule})
+    cluster.execute_all()
+    cluster.report_states(WEB, "beta", S.EXITED, expected=False, again=True)
+    cluster.lose("beta")
+    assert cluster.run_for(2) == [f"start {WEB} at gamma"]

@@ -12,31 +12,33 @@ from tests.support.core.taps import tap
 
 def elected() -> Stage:
     """Return alpha after it has received the winning votes, but before it evaluates them."""
-    it = stage("beta", "gamma", met=False, is_batched=True)
-    it.handle_input(tap(LOCAL).loaded())
-    it.seconds(1)
-    for peer in it.peers.values():
-        it.handle_input(peer.fetched())
+    cluster = stage("beta", "gamma", met=False, is_batched=True)
+    cluster.handle_input(tap(LOCAL).loaded())
+    cluster.seconds(1)
+    for peer in cluster.peers.values():
+        cluster.handle_input(peer.fetched())
         peer.heartbeat = replace(peer.heartbeat, vote=Vote(1, LOCAL, "1"))
-    it.seconds(1)
-    assert it.core.view().master is None
-    return it
+    cluster.seconds(1)
+    assert cluster.core.view().master is None
+    return cluster
 
 
 def test_batched_inputs_schedule_an_immediate_wake_up() -> None:
-    it = elected()
-    assert it.core.deadline() == it.now
-    assert "master_changed" in history_codes(it.handle_input(Wake()))
-    assert it.core.deadline() != it.now
+    cluster = elected()
+    assert cluster.core.deadline() == cluster.now
+    assert "master_changed" in history_codes(cluster.handle_input(Wake()))
+    assert cluster.core.deadline() != cluster.now
 
 
 def test_pending_batch_is_decided_before_another_kind_of_input() -> None:
-    it = elected()
+    cluster = elected()
     own = tap(LOCAL)
-    messages = history_codes(it.handle_input(own.add("shop", [])))
+    messages = history_codes(cluster.handle_input(own.add("shop", [])))
     assert messages.index("master_changed") < messages.index("group_added")
 
 
 def test_pending_batch_is_decided_before_a_second_heartbeat_from_the_same_peer() -> None:
-    it = elected()
-    assert "master_changed" in history_codes(it.handle_input(it.peers["beta"].ticked(1, vote=None)))
+    cluster = elected()
+    assert "master_changed" in history_codes(
+        cluster.handle_input(cluster.peers["beta"].ticked(1, vote=None))
+    )

@@ -60,23 +60,23 @@ def test_failed_check_of_a_removed_replica_no_longer_counts() -> None:
 
 
 def test_failed_check_on_a_lost_host_no_longer_counts() -> None:
-    it = stage("beta", "gamma")
-    beta = it.peers["beta"]
-    it.handle_input(changed(it.peers["gamma"], "web", S.RUNNING))
-    it.handle_input(changed(beta, "web", S.RUNNING))
-    it.handle_input(beta.got(beta.tap.health(WEB, H.LATE)))
-    assert flags(it.core) == (False, True)
+    cluster = stage("beta", "gamma")
+    beta = cluster.peers["beta"]
+    cluster.handle_input(changed(cluster.peers["gamma"], "web", S.RUNNING))
+    cluster.handle_input(changed(beta, "web", S.RUNNING))
+    cluster.handle_input(beta.got(beta.tap.health(WEB, H.LATE)))
+    assert flags(cluster.core) == (False, True)
     beta.heartbeats = False
-    it.seconds(20)
-    assert flags(it.core) == (False, False)
-    assert [b for b in bodies(it.outputs) if isinstance(b, HealthStatus)] == [
+    cluster.seconds(20)
+    assert flags(cluster.core) == (False, False)
+    assert [b for b in bodies(cluster.outputs) if isinstance(b, HealthStatus)] == [
         HealthStatus("shop", "web", "beta", H.LATE),
         HealthStatus("shop", "web", "beta", H.NONE),
     ]
     beta.heartbeats = True
-    it.seconds(2)
-    it.handle_input(beta.fetched())
-    assert it.core.view().health == (HealthStatus("shop", "web", "beta", H.LATE),)
+    cluster.seconds(2)
+    cluster.handle_input(beta.fetched())
+    assert cluster.core.view().health == (HealthStatus("shop", "web", "beta", H.LATE),)
 
 
 def test_each_change_is_published_once_between_the_process_and_its_application() -> None:

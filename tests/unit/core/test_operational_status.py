@@ -18,58 +18,58 @@ def shop(formula: str) -> dict[str, ApplicationRule]:
     return {"shop": ApplicationRule(1, operational_status=formula)}
 
 
-def flags(it: ManagedCluster) -> tuple[bool, bool]:
-    status = it.application("shop")
+def flags(cluster: ManagedCluster) -> tuple[bool, bool]:
+    status = cluster.application("shop")
     return status.major_failure, status.minor_failure
 
 
 def running(formula: str = FORMULA) -> ManagedCluster:
-    it = ManagedCluster(RULES, shop(formula))
-    it.run_for(3)
-    return it
+    cluster = ManagedCluster(RULES, shop(formula))
+    cluster.run_for(3)
+    return cluster
 
 
-def crash(it: ManagedCluster, name: str) -> None:
-    it.report_states(f"shop:{name}", "alpha", S.EXITED, expected=False)
+def crash(cluster: ManagedCluster, name: str) -> None:
+    cluster.report_states(f"shop:{name}", "alpha", S.EXITED, expected=False)
 
 
 def test_false_formula_is_no_failure_while_the_application_starts() -> None:
-    it = ManagedCluster(RULES, shop(FORMULA))
-    assert it.execute_first() == "start shop:db at alpha"
-    assert it.where("shop:db") == ("alpha",)
-    assert flags(it) == NONE
+    cluster = ManagedCluster(RULES, shop(FORMULA))
+    assert cluster.execute_first() == "start shop:db at alpha"
+    assert cluster.where("shop:db") == ("alpha",)
+    assert flags(cluster) == NONE
 
 
 def test_formula_replaces_required_in_the_flags() -> None:
-    it = running()
-    it.report_states("shop:tool", "alpha", S.STARTING, S.BACKOFF, S.FATAL)
-    assert flags(it) == NONE  # it is not in the start sequence
-    crash(it, "web_1")
-    assert flags(it) == MINOR
-    crash(it, "web_2")
-    assert flags(it) == MAJOR
-    crash(it, "db")
-    assert flags(it) == NONE  # the application is no longer running
+    cluster = running()
+    cluster.report_states("shop:tool", "alpha", S.STARTING, S.BACKOFF, S.FATAL)
+    assert flags(cluster) == NONE  # it is not in the start sequence
+    crash(cluster, "web_1")
+    assert flags(cluster) == MINOR
+    crash(cluster, "web_2")
+    assert flags(cluster) == MAJOR
+    crash(cluster, "db")
+    assert flags(cluster) == NONE  # the application is no longer running
 
 
 def test_expected_exit_is_true() -> None:
-    it = running()
-    it.report_states("shop:db", "alpha", S.EXITED)
-    it.run_for(1)
-    assert flags(it) == NONE
+    cluster = running()
+    cluster.report_states("shop:db", "alpha", S.EXITED)
+    cluster.run_for(1)
+    assert flags(cluster) == NONE
 
 
 def test_process_that_is_not_ready_is_false() -> None:
-    it = running()
+    cluster = running()
     for state, expected in ((HealthState.UNHEALTHY, MAJOR), (HealthState.READY, NONE)):
-        it.deliver("alpha", it.taps["alpha"].health("shop:db", state))
-        assert flags(it) == expected
+        cluster.deliver("alpha", cluster.taps["alpha"].health("shop:db", state))
+        assert flags(cluster) == expected
 
 
 def test_new_rules_change_the_flags() -> None:
-    it = running()
-    crash(it, "web_1")
+    cluster = running()
+    crash(cluster, "web_1")
     for formula, expected in (("all('web_.*')", MAJOR), ("'db'", MINOR), ("", MAJOR)):
-        it.apply_rules(FixedRules(RULES, shop(formula)))
-        it.run_for(1)
-        assert flags(it) == expected
+        cluster.apply_rules(FixedRules(RULES, shop(formula)))
+        cluster.run_for(1)
+        assert flags(cluster) == expected

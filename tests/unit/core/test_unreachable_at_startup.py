@@ -19,65 +19,65 @@ WEB = ProcessInfo("shop", "web", S.RUNNING, event_ns=5)
 LAST_KNOWN = HostLost("gamma", "1", 9, 0, (WEB,), witness="secret")
 
 
-def silent_in_snapshot(it: Stage) -> list[str]:
-    snapshot = it.core.peer_list(LOCAL)
+def silent_in_snapshot(cluster: Stage) -> list[str]:
+    snapshot = cluster.core.peer_list(LOCAL)
     assert snapshot is not None
     return [last.address for last in snapshot.silent]
 
 
 @pytest.mark.parametrize("sends_leave_notice", [True, False])
 def test_snapshot_includes_a_host_whose_agent_is_late_or_leaving(sends_leave_notice: bool) -> None:
-    it = stage("beta", "gamma")
-    gamma = it.peers["gamma"]
+    cluster = stage("beta", "gamma")
+    gamma = cluster.peers["gamma"]
     gamma.heartbeat = replace(gamma.heartbeat, probe_secret="secret")
-    it.seconds(1)
-    assert silent_in_snapshot(it) == []
+    cluster.seconds(1)
+    assert silent_in_snapshot(cluster) == []
     gamma.heartbeats = False
     if sends_leave_notice:
-        it.handle_input(gamma.ticked(0, leaving="agent", grace_s=15))
+        cluster.handle_input(gamma.ticked(0, leaving="agent", grace_s=15))
     else:
-        it.seconds(2)
-    assert (it.state("gamma").name, silent_in_snapshot(it)) == ("RUNNING", ["gamma"])
+        cluster.seconds(2)
+    assert (cluster.state("gamma").name, silent_in_snapshot(cluster)) == ("RUNNING", ["gamma"])
 
 
 def joined(*, received_once: bool = False) -> ManagedCluster:
     """Return a core with the snapshot of beta, which reaches gamma, to which web is assigned."""
-    it = ManagedCluster(ranks(web=1), waits=True)
+    cluster = ManagedCluster(ranks(web=1), waits=True)
     run = RunRecord("gamma", "b1", 1, generation=1, phase=Phase.RUNNING, has_started=True)
-    it.core.table.apply([Assignment("shop:web", "", run)])
-    beta = it.peers["beta"]
-    gamma = it.peers["gamma"]
+    cluster.core.table.apply([Assignment("shop:web", "", run)])
+    beta = cluster.peers["beta"]
+    gamma = cluster.peers["gamma"]
     beta.heartbeat = replace(
         beta.heartbeat, reachable=(LOCAL, "gamma"), running=(LOCAL, "beta", "gamma")
     )
     gamma.heartbeats = received_once
-    it.seconds(1)
+    cluster.seconds(1)
     gamma.heartbeats = False
-    it.handle_input(beta.fetched())
+    cluster.handle_input(beta.fetched())
     beta.heartbeat = replace(beta.heartbeat, vote=Vote(1, LOCAL, "1"))
-    return it
+    return cluster
 
 
 @pytest.mark.parametrize("received_once", [False, True])
 def test_joining_host_refetches_the_snapshot_when_a_peer_reports_a_late_host(
     received_once: bool,
 ) -> None:
-    it = joined(received_once=received_once)
-    beta = it.peers["beta"]
-    assert of(FetchStream, it.seconds(1)) == []
+    cluster = joined(received_once=received_once)
+    beta = cluster.peers["beta"]
+    assert of(FetchStream, cluster.seconds(1)) == []
     beta.heartbeat = replace(beta.heartbeat, late=("gamma",))
-    assert of(FetchStream, it.seconds(1)) == [FetchStream("beta", "1", whole=True)]
-    it.handle_input(beta.fetched(silent=(LAST_KNOWN,)))
-    assert it.where("shop:web") == ("gamma",)
+    assert of(FetchStream, cluster.seconds(1)) == [FetchStream("beta", "1", whole=True)]
+    cluster.handle_input(beta.fetched(silent=(LAST_KNOWN,)))
+    assert cluster.where("shop:web") == ("gamma",)
 
 
 def test_automatic_start_waits_for_a_host_that_only_peers_can_reach() -> None:
-    it = joined()
-    assert (it.run_for(30), it.supvisors) == ([], "OPERATION")
-    it.peers["gamma"].heartbeats = True
-    it.taps["gamma"].reboot("b2")
-    it.meet()
-    assert it.run_for(2) == ["start shop:web at gamma"]
+    cluster = joined()
+    assert (cluster.run_for(30), cluster.supvisors) == ([], "OPERATION")
+    cluster.peers["gamma"].heartbeats = True
+    cluster.taps["gamma"].reboot("b2")
+    cluster.meet()
+    assert cluster.run_for(2) == ["start shop:web at gamma"]
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_automatic_start_waits_for_a_host_that_only_peers_can_reach() -> None:
 def test_commands_do_not_start_a_program_whose_assigned_host_has_not_reported_yet(
     action: RequestAction, name: str
 ) -> None:
-    it = joined()
-    it.run_for(30)
-    it.ask_master(action, name)
-    assert it.run_for(30) == []
+    cluster = joined()
+    cluster.run_for(30)
+    cluster.ask_master(action, name)
+    assert cluster.run_for(30) == []

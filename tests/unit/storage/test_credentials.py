@@ -60,7 +60,7 @@ def test_a_missing_credential_is_temporary_and_an_invalid_one_is_not(tmp_path: P
 def test_missing_nats_package_gives_an_installation_hint() -> None:
     program = (
         "import sys; sys.modules['nats'] = None\n"
-        "from tests.unit.storage.test_credentials import faults; print(faults('nats://127.0.0.1'))"
+        f"import runpy; print(runpy.run_path({__file__!r})['faults']('nats://127.0.0.1'))"
     )
     output = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
     assert "not installed: nats. " in output

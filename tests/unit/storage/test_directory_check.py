@@ -18,7 +18,7 @@ from supvisors.keys import KeyStore
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from supvisors.system.log import Log
 from tests.support.intruder import NOBODY
-from tests.support.recording_log import RecordingLog
+from tests.support.warning_log import WarningLog
 
 FILE = "/etc/supervisord.conf"
 FAR = "<alpha>192.0.2.1, <beta>192.0.2.2"
@@ -154,7 +154,7 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
     (fault,) = map(str, inspect(NEAR, tmp_path / "a" / "state").faults)
     assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: it is writable by all users" in fault
     with pytest.raises(StartupError, match=r"it is writable by all users .mode 0777."):
-        keys_in(prepare_state_dir(settings(NEAR, tmp_path), hello()), RecordingLog())
+        keys_in(prepare_state_dir(settings(NEAR, tmp_path), hello()), WarningLog())
 
 
 @pytest.mark.needs("root")
@@ -164,12 +164,12 @@ def test_a_directory_of_another_user_is_refused(tmp_path: Path) -> None:
     os.chown(state, NOBODY.pw_uid, NOBODY.pw_gid)
     assert inspect(NEAR, state).faults == (), "the agent may run as he"
     with pytest.raises(StartupError, match=r"it is owned by nobody, so .* Run 'chown -R root /"):
-        keys_in(prepare_state_dir(settings(NEAR, state), hello()), RecordingLog())
+        keys_in(prepare_state_dir(settings(NEAR, state), hello()), WarningLog())
 
 
 def test_agent_creates_a_private_state_dir_at_startup(tmp_path: Path) -> None:
     tmp_path.chmod(0o1777)
-    keys_in(prepare_state_dir(settings(NEAR, tmp_path / "state"), hello()), RecordingLog())
+    keys_in(prepare_state_dir(settings(NEAR, tmp_path / "state"), hello()), WarningLog())
     assert (tmp_path / "state").stat().st_mode & 0o777 == 0o700
 
 
@@ -193,7 +193,7 @@ def hello() -> HelloFrame:
 
 
 def test_agent_refuses_to_start_without_required_keys() -> None:
-    log = RecordingLog()
+    log = WarningLog()
     with pytest.raises(
         StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, but keys"
     ):
@@ -202,7 +202,7 @@ def test_agent_refuses_to_start_without_required_keys() -> None:
 
 
 def test_agent_logs_state_dir_warnings_and_starts(tmp_path: Path) -> None:
-    log = RecordingLog()
+    log = WarningLog()
     KeyStore(str(tmp_path)).init()
     assert (
         keys_in(prepare_state_dir(settings(FAR, tmp_path), hello()), log)
@@ -213,7 +213,7 @@ def test_agent_logs_state_dir_warnings_and_starts(tmp_path: Path) -> None:
 
 
 def test_agent_runs_without_keys_on_loopback(tmp_path: Path) -> None:
-    assert keys_in(prepare_state_dir(settings(NEAR, tmp_path), hello()), RecordingLog()) is None
+    assert keys_in(prepare_state_dir(settings(NEAR, tmp_path), hello()), WarningLog()) is None
 
 
 def test_event_host_needs_a_key_of_this_host_and_warns_without_clients(tmp_path: Path) -> None:

@@ -111,23 +111,23 @@ def test_a_mapped_position_on_a_full_disk_does_not_cause_sigbus(disk: Disk) -> N
 
 
 def test_journal_warns_and_recovers_if_the_disk_is_full_at_its_first_event(disk: Disk) -> None:
-    with closing(JournalHarness(disk.path)) as it:
+    with closing(JournalHarness(disk.path)) as harness:
         disk.fill()
-        it.add(1)
-        it.until(it.journal.warnings)
+        harness.add(1)
+        harness.until(harness.journal.warnings)
         disk.repair()
-        it.settle()
+        harness.settle()
 
 
 def test_journal_warning_clears_on_disk_recovery_if_only_history_entries_were_pending(
     disk: Disk,
 ) -> None:
-    with closing(JournalHarness(disk.path)) as it:
+    with closing(JournalHarness(disk.path)) as harness:
         disk.fill()
-        it.journal.add_history(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
-        it.until(it.journal.warnings)
+        harness.journal.add_history(HistoryEntry(now_ms(), "master", "alpha", "leads", ""))
+        harness.until(harness.journal.warnings)
         disk.repair()
-        it.until(lambda: not it.journal.warnings())
+        harness.until(lambda: not harness.journal.warnings())
 
 
 def test_a_journal_that_fails_to_open_leaks_no_descriptor(

@@ -16,7 +16,7 @@ from supvisors.api.table import SPECS
 from supvisors.storage.tokens import TokenStore, new_token
 from tests.support.cli.harness import run
 from tests.support.cli.top.harness import Terminal, terminal
-from tests.support.live.cluster import Cluster
+from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import managed, programs
 from tests.support.ports import free_port
@@ -93,7 +93,7 @@ Outcome = tuple[bool, str]
 
 
 @pytest.fixture(scope="module")
-def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Caller]]:
+def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[LiveCluster, Caller]]:
     directory = tmp_path_factory.mktemp("same")
     names = ("alpha", "beta")
     with managed(directory, RULES, OPTIONS, programs(GROUPS), names=names) as hosts:
@@ -145,7 +145,7 @@ def by_top(top: Terminal, host: LiveHost, row: Row) -> Outcome:
     return sign == "✓", text
 
 
-def processes(hosts: Cluster) -> dict[int, str]:
+def processes(hosts: LiveCluster) -> dict[int, str]:
     """Return the running processes by pid, according to the supervisords."""
     return {
         info["pid"]: f"{info['name']}@{name}"
@@ -155,13 +155,13 @@ def processes(hosts: Cluster) -> dict[int, str]:
     }
 
 
-def is_known_to_master(hosts: Cluster) -> bool:
+def is_known_to_master(hosts: LiveCluster) -> bool:
     bodies = hosts.status("alpha")["processes"]
     known = {f"{each['process_name']}@{host}" for each in bodies for host in each["addresses"]}
     return known == set(processes(hosts).values())
 
 
-def check_table(hosts: Cluster, send: Callable[[Row], Outcome]) -> None:
+def check_table(hosts: LiveCluster, send: Callable[[Row], Outcome]) -> None:
     for row in TABLE:
         wait_for(lambda: is_known_to_master(hosts), hosts.logs)
         before = processes(hosts)
@@ -173,7 +173,7 @@ def check_table(hosts: Cluster, send: Callable[[Row], Outcome]) -> None:
         assert sorted(changes) == sorted((row.changes or "").split()), row
 
 
-def test_table_through_the_command_line_and_what_if(running: tuple[Cluster, Caller]) -> None:
+def test_table_through_the_command_line_and_what_if(running: tuple[LiveCluster, Caller]) -> None:
     hosts, _ = running
     beta = hosts.by_name["beta"]
 
@@ -196,17 +196,17 @@ def test_table_through_the_command_line_and_what_if(running: tuple[Cluster, Call
     check_table(hosts, preview_and_send)
 
 
-def test_table_through_xmlrpc(running: tuple[Cluster, Caller]) -> None:
+def test_table_through_xmlrpc(running: tuple[LiveCluster, Caller]) -> None:
     hosts, _ = running
     check_table(hosts, partial(by_xmlrpc, hosts.by_name["beta"]))
 
 
-def test_table_through_rest(running: tuple[Cluster, Caller]) -> None:
+def test_table_through_rest(running: tuple[LiveCluster, Caller]) -> None:
     hosts, http = running
     check_table(hosts, partial(by_rest, http))
 
 
-def test_table_through_top(running: tuple[Cluster, Caller]) -> None:
+def test_table_through_top(running: tuple[LiveCluster, Caller]) -> None:
     hosts, _ = running
     beta = hosts.by_name["beta"]
     with terminal(width=200) as top:
@@ -216,7 +216,7 @@ def test_table_through_top(running: tuple[Cluster, Caller]) -> None:
 
 
 def test_bare_name_means_the_whole_group_even_if_a_program_has_that_name(
-    running: tuple[Cluster, Caller],
+    running: tuple[LiveCluster, Caller],
 ) -> None:
     hosts, _ = running
     conf = hosts.by_name["alpha"].conf

@@ -32,89 +32,93 @@ OTHERS = ("beta", "gamma")
 
 def make_cluster(*directors: str, waits: bool = False) -> ManagedCluster:
     """Return three hosts with the given directors, and `shop:web` on alpha."""
-    it = ManagedCluster(ranks(web=1), directors=directors, waits=waits)
+    cluster = ManagedCluster(ranks(web=1), directors=directors, waits=waits)
     if not waits:
-        assert it.execute_all() == ["start shop:web at alpha"]
-    return it
+        assert cluster.execute_all() == ["start shop:web at alpha"]
+    return cluster
 
 
-def call(it: ManagedCluster, action: RpcAction, **fields: object) -> Call:
+def call(cluster: ManagedCluster, action: RpcAction, **fields: object) -> Call:
     """Return a call whose deadline has not passed."""
-    number = it.core._coordinator.heartbeats.next_number - 1
+    number = cluster.core._coordinator.heartbeats.next_number - 1
     made = Call(f"gamma-{action}", action, "shop:web", "", None, "1", number, 5)
     return replace(made, **fields)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("action", ["start", "stop", "restart", "shutdown", "tail", "desired"])
 def test_commands_from_a_non_director_are_rejected(action: RpcAction) -> None:
-    it = make_cluster(LOCAL, "beta")
-    it.forget()
-    asked = call(it, action)
-    it.handle_input(CallReceived("gamma", asked))
-    assert of(RunLocal, it.outputs) == []
+    cluster = make_cluster(LOCAL, "beta")
+    cluster.forget()
+    asked = call(cluster, action)
+    cluster.handle_input(CallReceived("gamma", asked))
+    assert of(RunLocal, cluster.outputs) == []
     why = (
         "alpha accepts commands only from the directors (alpha, beta), the hosts listed in the "
         "'directors' option"
     )
-    assert of(SendCallResult, it.outputs) == [
+    assert of(SendCallResult, cluster.outputs) == [
         SendCallResult("gamma", CallResult(asked.call_id, "FAILED", why))
     ]
-    it.forget()
-    it.handle_input(CallReceived("beta", replace(asked, call_id="beta-1")))
-    assert of(RunLocal, it.outputs) or of(SendCallResult, it.outputs)[0].answer.fault == ""
+    cluster.forget()
+    cluster.handle_input(CallReceived("beta", replace(asked, call_id="beta-1")))
+    assert (
+        of(RunLocal, cluster.outputs) or of(SendCallResult, cluster.outputs)[0].answer.fault == ""
+    )
 
 
 def test_master_ignores_requests_from_a_non_director() -> None:
-    it = make_cluster(LOCAL, "beta")
+    cluster = make_cluster(LOCAL, "beta")
     request = Request("stop_application", ("shop",), by="gamma#1")
-    it.handle_input(CallReceived("gamma", call(it, "request", namespec="", request=request)))
-    assert it.pending() == []
+    cluster.handle_input(
+        CallReceived("gamma", call(cluster, "request", namespec="", request=request))
+    )
+    assert cluster.pending() == []
 
 
 def test_non_director_cannot_claim_mastership() -> None:
-    it = make_cluster(LOCAL, "beta")
-    gamma = it.peers["gamma"]
+    cluster = make_cluster(LOCAL, "beta")
+    gamma = cluster.peers["gamma"]
     claim = Vote(9, "gamma", "1")
     gamma.heartbeat = replace(gamma.heartbeat, leads=True, vote=claim, followed_epoch=9)
-    it.seconds(3)
-    assert it.core.view().master == LOCAL
-    it.lose("gamma")
-    assert (it.core.view().master, it.supvisors) == (LOCAL, "OPERATION")
+    cluster.seconds(3)
+    assert cluster.core.view().master == LOCAL
+    cluster.lose("gamma")
+    assert (cluster.core.view().master, cluster.supvisors) == (LOCAL, "OPERATION")
 
 
 def test_reports_of_a_non_director_about_other_hosts_are_ignored() -> None:
-    it = make_cluster(LOCAL, "beta")
-    gamma = it.peers["gamma"]
+    cluster = make_cluster(LOCAL, "beta")
+    gamma = cluster.peers["gamma"]
     gamma.heartbeat = replace(
         gamma.heartbeat,
         fences=(Fence("beta", 1, fenced=True),),
         absences=(Absence("beta", absent=True, stamp=10**9, by="gamma"),),
     )
-    it.seconds(2)
+    cluster.seconds(2)
     disable = DesiredState("shop:web", disable=Cause(10**9))
-    it.handle_input(gamma.got(disable))
-    it.handle_input(gamma.fetched(desired=(disable,)))
-    it.handle_input(gamma.got(HostLost("beta", "1", 10**6, 1, ())))
-    it.seconds(1)
-    assert it.state("beta").name == "RUNNING"
-    assert "disabled" not in [i.wanted for i in it.core.view().intents]
-    assert it.status("shop:web").state is S.RUNNING
+    cluster.handle_input(gamma.got(disable))
+    cluster.handle_input(gamma.fetched(desired=(disable,)))
+    cluster.handle_input(gamma.got(HostLost("beta", "1", 10**6, 1, ())))
+    cluster.seconds(1)
+    assert cluster.state("beta").name == "RUNNING"
+    assert "disabled" not in [i.wanted for i in cluster.core.view().intents]
+    assert cluster.status("shop:web").state is S.RUNNING
 
 
 def test_reports_of_a_non_director_about_its_own_processes_are_applied() -> None:
-    it = make_cluster(LOCAL, "beta")
-    it.report_states("shop:web", "gamma", S.STARTING, S.RUNNING)
-    assert it.where("shop:web") == (LOCAL, "gamma")
+    cluster = make_cluster(LOCAL, "beta")
+    cluster.report_states("shop:web", "gamma", S.STARTING, S.RUNNING)
+    assert cluster.where("shop:web") == (LOCAL, "gamma")
 
 
 def test_no_master_is_elected_without_a_reachable_director() -> None:
-    it = make_cluster("beta", waits=True)
-    it.peers["beta"].heartbeats = False
-    it.seconds(1)
-    it.handle_input(it.peers["gamma"].fetched())
-    it.seconds(20)
-    assert it.core.view().master is None
-    found = [line for line in it.core.view().warnings if "directors" in line]
+    cluster = make_cluster("beta", waits=True)
+    cluster.peers["beta"].heartbeats = False
+    cluster.seconds(1)
+    cluster.handle_input(cluster.peers["gamma"].fetched())
+    cluster.seconds(20)
+    assert cluster.core.view().master is None
+    found = [line for line in cluster.core.view().warnings if "directors" in line]
     assert found == [
         "no master: this host cannot reach any of the directors (beta), the hosts that can become "
         "master. Hint: check those hosts and the "
@@ -123,16 +127,16 @@ def test_no_master_is_elected_without_a_reachable_director() -> None:
 
 
 def test_command_on_a_non_director_is_rejected_with_the_names_of_the_directors() -> None:
-    it = make_cluster("beta", waits=True)
-    request = it.ask_master("start_application", "shop")
-    response = it.response(request)
+    cluster = make_cluster("beta", waits=True)
+    request = cluster.ask_master("start_application", "shop")
+    response = cluster.response(request)
     assert response is not None
     assert response.text == (
         "alpha is not a director (a host listed in the 'directors' option), so it cannot send "
         "commands to other hosts. Hint: run the command on one "
         "of beta"
     )
-    assert of(SendCall, it.outputs) == []
+    assert of(SendCall, cluster.outputs) == []
 
 
 @pytest.mark.parametrize(("directors", "through"), [(("beta",), set()), (OTHERS, {"gamma"})])
@@ -140,39 +144,41 @@ def test_only_directors_relay_the_state_of_an_unreachable_host(
     directors: tuple[str, ...], through: set[str]
 ) -> None:
     """A host that is not a director could otherwise forge the state of beta."""
-    it = make_cluster(LOCAL, *directors)
-    gamma = it.peers["gamma"]
+    cluster = make_cluster(LOCAL, *directors)
+    gamma = cluster.peers["gamma"]
     gamma.heartbeat = replace(gamma.heartbeat, reachable=(LOCAL, "beta"))
-    it.peers["beta"].heartbeats = False
-    it.seconds(10)
-    assert it.state("beta").name == "RUNNING"
-    assert {fetch.via for fetch in of(FetchStream, it.outputs) if fetch.via} == through
+    cluster.peers["beta"].heartbeats = False
+    cluster.seconds(10)
+    assert cluster.state("beta").name == "RUNNING"
+    assert {fetch.via for fetch in of(FetchStream, cluster.outputs) if fetch.via} == through
 
 
 @pytest.mark.parametrize(("directors", "state"), [((), "SILENT"), (("gamma",), "RUNNING")])
 def test_reports_from_members_alone_do_not_keep_an_unreachable_host_alive(
     directors: tuple[str, ...], state: str
 ) -> None:
-    it = ManagedCluster(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
-    it.execute_all()
+    cluster = ManagedCluster(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
+    cluster.execute_all()
     for name in ("gamma", "delta"):
-        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, reachable=(LOCAL, "beta"))
-    it.peers["beta"].heartbeats = False
-    it.seconds(int(ONE_AGAINST_TWO_S) + 10)
-    assert it.state("beta").name == state
+        cluster.peers[name].heartbeat = replace(
+            cluster.peers[name].heartbeat, reachable=(LOCAL, "beta")
+        )
+    cluster.peers["beta"].heartbeats = False
+    cluster.seconds(int(ONE_AGAINST_TWO_S) + 10)
+    assert cluster.state("beta").name == state
 
 
 def test_event_history_of_other_hosts_is_dropped_if_a_non_director_sends_it() -> None:
-    it = make_cluster(LOCAL, "beta")
+    cluster = make_cluster(LOCAL, "beta")
     body = ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, "beta")
     history = HistoryReceived(
         "gamma", EventHistory(1, "beta", (("b1", 2**62),), (PublishedEvent(1, body),))
     )
-    assert it.core._coordinator.directors.filter(history) == HistoryReceived(
+    assert cluster.core._coordinator.directors.filter(history) == HistoryReceived(
         "gamma", EventHistory(1, "beta")
     )
     for right in (
         replace(history, address="beta"),
         HistoryReceived("gamma", EventHistory(1, "gamma", (("b1", 3),))),
     ):
-        assert it.core._coordinator.directors.filter(right) == right
+        assert cluster.core._coordinator.directors.filter(right) == right

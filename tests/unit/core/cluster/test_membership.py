@@ -42,57 +42,62 @@ def silent(stage: Stage, *names: str) -> None:
 
 
 def test_peer_goes_from_checking_to_running_once_its_snapshot_is_loaded() -> None:
-    it = stage("beta", met=False)
-    beta = it.peers["beta"]
-    outputs = it.handle_input(beta.ticked(1_000))
+    cluster = stage("beta", met=False)
+    beta = cluster.peers["beta"]
+    outputs = cluster.handle_input(beta.ticked(1_000))
     assert published(outputs, "beta") == ["CHECKING"]
     assert of(FetchStream, outputs) == [FetchStream("beta", "1", whole=True)]
-    assert published(it.handle_input(beta.fetched()), "beta") == ["RUNNING"]
-    assert of(FetchStream, it.handle_input(beta.ticked(2_000))) == []
+    assert published(cluster.handle_input(beta.fetched()), "beta") == ["RUNNING"]
+    assert of(FetchStream, cluster.handle_input(beta.ticked(2_000))) == []
 
 
 def test_snapshot_is_not_requested_from_a_peer_that_is_not_ready() -> None:
-    it = stage("beta", met=False)
-    assert of(FetchStream, it.handle_input(it.peers["beta"].ticked(1_000, ready=False))) == []
-    assert of(FetchStream, it.handle_input(it.peers["beta"].ticked(2_000))) != []
+    cluster = stage("beta", met=False)
+    assert (
+        of(FetchStream, cluster.handle_input(cluster.peers["beta"].ticked(1_000, ready=False)))
+        == []
+    )
+    assert of(FetchStream, cluster.handle_input(cluster.peers["beta"].ticked(2_000))) != []
 
 
 def test_check_fails_and_is_retried_if_the_snapshot_does_not_arrive() -> None:
-    it = stage("beta", met=False)
-    assert published(it.seconds(7), "beta")[:4] == ["CHECKING", "SILENT", "CHECKING"][:4]
+    cluster = stage("beta", met=False)
+    assert published(cluster.seconds(7), "beta")[:4] == ["CHECKING", "SILENT", "CHECKING"][:4]
 
 
 def test_host_that_never_connects_is_silent_after_the_synchro_timeout() -> None:
-    it = stage("beta", "gamma", limits=PeerLimits(synchro_timeout_s=3.0), met=False)
-    silent(it, "beta")
-    outputs = it.seconds(2)
+    cluster = stage("beta", "gamma", limits=PeerLimits(synchro_timeout_s=3.0), met=False)
+    silent(cluster, "beta")
+    outputs = cluster.seconds(2)
     assert "SILENT" not in published(outputs, "beta")
-    assert published(it.seconds(2), "beta") == ["SILENT"]
+    assert published(cluster.seconds(2), "beta") == ["SILENT"]
 
 
 @pytest.mark.parametrize("ticks", [3, 5])
 def test_a_peer_is_silent_after_the_inactivity_limit(ticks: int) -> None:
-    it = stage("beta", limits=PeerLimits(inactivity_ticks=ticks))
-    silent(it, "beta")
-    assert "SILENT" not in published(it.seconds(ticks - 1), "beta")
-    assert published(it.seconds(1), "beta")[-1] == "SILENT"
+    cluster = stage("beta", limits=PeerLimits(inactivity_ticks=ticks))
+    silent(cluster, "beta")
+    assert "SILENT" not in published(cluster.seconds(ticks - 1), "beta")
+    assert published(cluster.seconds(1), "beta")[-1] == "SILENT"
 
 
 def test_core_schedules_a_wake_up_for_the_inactivity_limit() -> None:
-    it = stage("beta")
-    received_s = it.now
-    silent(it, "beta")
-    it.seconds(1)
-    due_s = it.core.deadline()
+    cluster = stage("beta")
+    received_s = cluster.now
+    silent(cluster, "beta")
+    cluster.seconds(1)
+    due_s = cluster.core.deadline()
     assert due_s is not None
     assert due_s <= received_s + 5
 
 
 def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_it() -> None:
-    it = stage("beta", "gamma")
-    silent(it, "beta")
-    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta"))
-    outputs = it.seconds(9)
+    cluster = stage("beta", "gamma")
+    silent(cluster, "beta")
+    cluster.peers["gamma"].heartbeat = replace(
+        cluster.peers["gamma"].heartbeat, reachable=(LOCAL, "beta")
+    )
+    outputs = cluster.seconds(9)
     assert "SILENT" not in published(outputs, "beta")
     assert (
         reasons(outputs).count(
@@ -101,10 +106,10 @@ def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_
         == 1
     )
     assert of(FetchStream, outputs)[-1] == FetchStream("beta", "1", whole=False, via="gamma")
-    assert warned(it.core.view(), "host_relayed", "host:beta")
+    assert warned(cluster.core.view(), "host_relayed", "host:beta")
 
-    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL,))
-    assert published(it.seconds(1), "beta")[-1] == "SILENT"
+    cluster.peers["gamma"].heartbeat = replace(cluster.peers["gamma"].heartbeat, reachable=(LOCAL,))
+    assert published(cluster.seconds(1), "beta")[-1] == "SILENT"
 
 
 @pytest.mark.parametrize(
@@ -113,208 +118,218 @@ def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_
 def test_single_peer_can_keep_an_unreachable_host_alive_only_for_a_limited_time(
     others: tuple[str, ...], believed_s: float
 ) -> None:
-    it = stage("beta", "gamma", *others)
-    silent(it, "beta")
-    it.peers["gamma"].heartbeat = replace(
-        it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta", *others)
+    cluster = stage("beta", "gamma", *others)
+    silent(cluster, "beta")
+    cluster.peers["gamma"].heartbeat = replace(
+        cluster.peers["gamma"].heartbeat, reachable=(LOCAL, "beta", *others)
     )
-    assert "SILENT" not in published(it.seconds(int(believed_s) - 2), "beta")
-    assert any(" will be declared lost in" in warning for warning in it.core.view().warnings)
-    assert published(it.seconds(4), "beta")[-1] == "SILENT"
+    assert "SILENT" not in published(cluster.seconds(int(believed_s) - 2), "beta")
+    assert any(" will be declared lost in" in warning for warning in cluster.core.view().warnings)
+    assert published(cluster.seconds(4), "beta")[-1] == "SILENT"
     assert [
         lost.record.address
-        for lost in of(AppendRecord, it.outputs)
+        for lost in of(AppendRecord, cluster.outputs)
         if isinstance(lost.record, HostLost)
     ]
 
 
 def test_unreachable_host_stays_alive_as_long_as_two_peers_can_reach_it() -> None:
-    it = stage("beta", "gamma", "delta")
-    silent(it, "beta")
+    cluster = stage("beta", "gamma", "delta")
+    silent(cluster, "beta")
     for name in ("gamma", "delta"):
-        it.peers[name].heartbeat = replace(it.peers[name].heartbeat, reachable=(LOCAL, "beta"))
-    assert "SILENT" not in published(it.seconds(int(ONE_AGAINST_TWO_S) + 60), "beta")
-    it.peers["delta"].heartbeat = replace(it.peers["delta"].heartbeat, reachable=(LOCAL,))
-    assert "SILENT" not in published(it.seconds(60), "beta"), "the time begins when one is left"
+        cluster.peers[name].heartbeat = replace(
+            cluster.peers[name].heartbeat, reachable=(LOCAL, "beta")
+        )
+    assert "SILENT" not in published(cluster.seconds(int(ONE_AGAINST_TWO_S) + 60), "beta")
+    cluster.peers["delta"].heartbeat = replace(cluster.peers["delta"].heartbeat, reachable=(LOCAL,))
+    assert "SILENT" not in published(cluster.seconds(60), "beta"), (
+        "the time begins when one is left"
+    )
 
 
 def test_relayed_snapshot_of_a_restarted_peer_is_accepted() -> None:
-    it = stage("beta", "gamma")
-    silent(it, "beta")
-    it.peers["gamma"].heartbeat = replace(it.peers["gamma"].heartbeat, reachable=(LOCAL, "beta"))
-    it.seconds(7)
-    beta = it.peers["beta"]
+    cluster = stage("beta", "gamma")
+    silent(cluster, "beta")
+    cluster.peers["gamma"].heartbeat = replace(
+        cluster.peers["gamma"].heartbeat, reachable=(LOCAL, "beta")
+    )
+    cluster.seconds(7)
+    beta = cluster.peers["beta"]
     beta.boot = "2"
-    it.handle_input(beta.fetched())
-    it.handle_input(changed(beta, "web", S.RUNNING, wall_ns=9))
-    assert it.process().addresses == ("beta",)
+    cluster.handle_input(beta.fetched())
+    cluster.handle_input(changed(beta, "web", S.RUNNING, wall_ns=9))
+    assert cluster.process().addresses == ("beta",)
 
 
 def test_local_pause_does_not_mark_peers_as_silent() -> None:
-    it = stage("beta")
-    it.now += 60.0
-    outputs = it.handle_input(LocalTick(LOCAL, 1, 1))
+    cluster = stage("beta")
+    cluster.now += 60.0
+    outputs = cluster.handle_input(LocalTick(LOCAL, 1, 1))
     assert "agent_paused" in history_codes(outputs)
-    assert it.state("beta") is AddressState.RUNNING
-    silent(it, "beta")
-    assert published(it.seconds(6), "beta")[-1] == "SILENT"
+    assert cluster.state("beta") is AddressState.RUNNING
+    silent(cluster, "beta")
+    assert published(cluster.seconds(6), "beta")[-1] == "SILENT"
 
 
 def test_leaving_agent_is_not_marked_silent_during_its_grace_period() -> None:
-    it = stage("beta")
-    silent(it, "beta")
-    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
-    assert "SILENT" not in published(it.seconds(14), "beta")
-    assert published(it.seconds(2), "beta")[-1] == "SILENT"
+    cluster = stage("beta")
+    silent(cluster, "beta")
+    cluster.handle_input(cluster.peers["beta"].ticked(1, leaving="agent", grace_s=15))
+    assert "SILENT" not in published(cluster.seconds(14), "beta")
+    assert published(cluster.seconds(2), "beta")[-1] == "SILENT"
 
 
 def test_agent_that_leaves_before_it_sends_its_snapshot_has_the_same_grace_period() -> None:
-    it = stage("beta", met=False)
-    silent(it, "beta")
-    assert published(it.handle_input(it.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
-    it.handle_input(it.peers["beta"].ticked(2, leaving="agent", grace_s=15))
-    assert "SILENT" not in published(it.seconds(14), "beta")
-    assert published(it.seconds(2), "beta")[-1] == "SILENT"
+    cluster = stage("beta", met=False)
+    silent(cluster, "beta")
+    assert published(cluster.handle_input(cluster.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
+    cluster.handle_input(cluster.peers["beta"].ticked(2, leaving="agent", grace_s=15))
+    assert "SILENT" not in published(cluster.seconds(14), "beta")
+    assert published(cluster.seconds(2), "beta")[-1] == "SILENT"
 
 
 def test_grace_period_in_a_leave_notice_is_capped() -> None:
-    it = stage("beta")
-    silent(it, "beta")
-    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=2**63 - 1))
-    assert published(it.seconds(65), "beta")[-1] == "SILENT"
+    cluster = stage("beta")
+    silent(cluster, "beta")
+    cluster.handle_input(cluster.peers["beta"].ticked(1, leaving="agent", grace_s=2**63 - 1))
+    assert published(cluster.seconds(65), "beta")[-1] == "SILENT"
 
 
 def test_leaving_agent_is_reported_as_reachable_during_its_grace_period() -> None:
     """The leave notice may have reached only one of the hosts."""
-    it = stage("beta", "gamma")
-    silent(it, "beta")
-    it.handle_input(it.peers["beta"].ticked(1, leaving="agent", grace_s=15))
-    it.seconds(9)
-    assert "beta" in of(SendHeartbeat, it.outputs)[-1].heartbeat.reachable
-    it.seconds(9)
-    assert "beta" not in of(SendHeartbeat, it.outputs)[-1].heartbeat.reachable
+    cluster = stage("beta", "gamma")
+    silent(cluster, "beta")
+    cluster.handle_input(cluster.peers["beta"].ticked(1, leaving="agent", grace_s=15))
+    cluster.seconds(9)
+    assert "beta" in of(SendHeartbeat, cluster.outputs)[-1].heartbeat.reachable
+    cluster.seconds(9)
+    assert "beta" not in of(SendHeartbeat, cluster.outputs)[-1].heartbeat.reachable
 
 
 def test_host_is_silent_from_its_supervisord_leave_notice_until_it_restarts() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
     late = beta.ticked(1)
-    assert published(it.handle_input(beta.ticked(1, leaving="supervisord")), "beta") == ["SILENT"]
-    assert it.handle_input(late) == []
-    assert it.handle_input(beta.ticked(2)) == []
+    assert published(cluster.handle_input(beta.ticked(1, leaving="supervisord")), "beta") == [
+        "SILENT"
+    ]
+    assert cluster.handle_input(late) == []
+    assert cluster.handle_input(beta.ticked(2)) == []
     beta.boot = "2"
-    assert published(it.handle_input(beta.ticked(3)), "beta") == ["CHECKING"]
+    assert published(cluster.handle_input(beta.ticked(3)), "beta") == ["CHECKING"]
 
 
 def test_late_or_duplicate_heartbeats_are_ignored() -> None:
-    it = stage("beta")
-    late = it.peers["beta"].ticked(1_000)
-    newer = it.peers["beta"].ticked(2_000)
-    it.handle_input(newer)
-    assert it.handle_input(late) == []
-    assert it.handle_input(newer) == []
+    cluster = stage("beta")
+    late = cluster.peers["beta"].ticked(1_000)
+    newer = cluster.peers["beta"].ticked(2_000)
+    cluster.handle_input(newer)
+    assert cluster.handle_input(late) == []
+    assert cluster.handle_input(newer) == []
 
 
 def test_peer_stays_running_and_its_snapshot_is_refetched_when_its_agent_restarts() -> None:
-    it = stage("beta")
-    it.peers["beta"].boot = "2"
-    it.peers["beta"].number = 0
-    outputs = it.handle_input(it.peers["beta"].ticked(1))
+    cluster = stage("beta")
+    cluster.peers["beta"].boot = "2"
+    cluster.peers["beta"].number = 0
+    outputs = cluster.handle_input(cluster.peers["beta"].ticked(1))
     assert of(FetchStream, outputs) == [FetchStream("beta", "2", whole=True)]
-    it.handle_input(it.peers["beta"].fetched())
-    assert published(it.outputs, "beta") == []
-    assert it.state("beta") is AddressState.RUNNING
+    cluster.handle_input(cluster.peers["beta"].fetched())
+    assert published(cluster.outputs, "beta") == []
+    assert cluster.state("beta") is AddressState.RUNNING
 
 
 # --- fences ----------------------------------------------------------------------------------
 
 
 def test_manual_fence_is_saved_closes_the_link_and_is_propagated() -> None:
-    it = stage("beta", "gamma")
-    outputs = it.handle_input(SetFence("beta", True))
+    cluster = stage("beta", "gamma")
+    outputs = cluster.handle_input(SetFence("beta", True))
     assert [o for o in outputs if isinstance(o, PersistFences | CutLink)] == [
         PersistFences((FENCED,)),
         CutLink("beta"),
     ]
     assert published(outputs, "beta") == ["ISOLATING"]
-    assert published(it.handle_input(LinkCut("beta")), "beta") == ["ISOLATED"]
-    it.seconds(1)
-    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.fences == (FENCED,)
+    assert published(cluster.handle_input(LinkCut("beta")), "beta") == ["ISOLATED"]
+    cluster.seconds(1)
+    assert of(SendHeartbeat, cluster.outputs)[-1].heartbeat.fences == (FENCED,)
 
 
 def test_messages_from_an_isolated_host_are_dropped_and_counted() -> None:
-    it = stage("beta", "gamma")
-    it.handle_input(SetFence("beta", True))
-    it.handle_input(LinkCut("beta"))
-    before = it.core.view()
-    beta = it.peers["beta"]
+    cluster = stage("beta", "gamma")
+    cluster.handle_input(SetFence("beta", True))
+    cluster.handle_input(LinkCut("beta"))
+    before = cluster.core.view()
+    beta = cluster.peers["beta"]
     for input_ in (beta.ticked(1), beta.fetched(), changed(beta, "web", S.RUNNING)):
-        it.handle_input(input_)
-    after = it.core.view()
+        cluster.handle_input(input_)
+    after = cluster.core.view()
     assert (after.addresses, after.processes) == (before.addresses, before.processes)
     assert dict(after.dropped)["beta"] == 3
 
 
 def test_fence_reported_by_a_peer_is_applied_and_saved() -> None:
-    it = stage("beta", "gamma")
+    cluster = stage("beta", "gamma")
     fence = Fence("beta", 3, True, "gamma")
-    outputs = it.handle_input(it.peers["gamma"].ticked(1, fences=(fence,)))
+    outputs = cluster.handle_input(cluster.peers["gamma"].ticked(1, fences=(fence,)))
     assert of(PersistFences, outputs) == [PersistFences((fence,))]
     assert of(CutLink, outputs) == [CutLink("beta")]
 
 
 def test_a_fence_outlives_a_restart() -> None:
-    it = stage("beta", fences=[FENCED], met=False)
-    assert of(CutLink, it.outputs) == [CutLink("beta")]
-    assert it.state("beta") is AddressState.ISOLATING
+    cluster = stage("beta", fences=[FENCED], met=False)
+    assert of(CutLink, cluster.outputs) == [CutLink("beta")]
+    assert cluster.state("beta") is AddressState.ISOLATING
 
 
 def test_unfence_restores_the_link_and_readmits_the_peer() -> None:
-    it = stage("beta", fences=[FENCED], met=False)
-    it.handle_input(LinkCut("beta"))
-    outputs = it.handle_input(SetFence("beta", False))
+    cluster = stage("beta", fences=[FENCED], met=False)
+    cluster.handle_input(LinkCut("beta"))
+    outputs = cluster.handle_input(SetFence("beta", False))
     assert of(RestoreLink, outputs) == [RestoreLink("beta")]
     assert published(outputs, "beta") == ["UNKNOWN"]
-    assert published(it.handle_input(it.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
+    assert published(cluster.handle_input(cluster.peers["beta"].ticked(1)), "beta") == ["CHECKING"]
 
 
 def test_isolation_is_mutual_and_ends_when_the_other_side_lifts_its_fence() -> None:
-    it = stage("beta")
+    cluster = stage("beta")
     naming = (Fence(LOCAL, 0, True, "beta"),)
-    beta = it.peers["beta"]
-    assert published(it.handle_input(beta.ticked(1, fences=naming)), "beta") == ["ISOLATED"]
-    assert published(it.handle_input(beta.ticked(2, fences=naming)), "beta") == []
-    silent(it, "beta")
-    it.seconds(1)
-    assert of(SendHeartbeat, it.outputs)[-1].heartbeat.fences == ()
+    beta = cluster.peers["beta"]
+    assert published(cluster.handle_input(beta.ticked(1, fences=naming)), "beta") == ["ISOLATED"]
+    assert published(cluster.handle_input(beta.ticked(2, fences=naming)), "beta") == []
+    silent(cluster, "beta")
+    cluster.seconds(1)
+    assert of(SendHeartbeat, cluster.outputs)[-1].heartbeat.fences == ()
     lifted = (Fence(LOCAL, 1, False, "beta"),)
-    outputs = it.handle_input(beta.ticked(3, fences=lifted))
+    outputs = cluster.handle_input(beta.ticked(3, fences=lifted))
     assert published(outputs, "beta") == ["UNKNOWN", "CHECKING"]
 
 
 def test_host_cannot_fence_itself() -> None:
-    it = stage("beta", "gamma")
-    it.handle_input(SetFence(LOCAL, True))
-    assert it.state(LOCAL) is AddressState.RUNNING
-    assert it.core.view().fences == ()
+    cluster = stage("beta", "gamma")
+    cluster.handle_input(SetFence(LOCAL, True))
+    assert cluster.state(LOCAL) is AddressState.RUNNING
+    assert cluster.core.view().fences == ()
 
 
 def test_auto_fence_fences_silent_hosts_but_not_hosts_that_shut_down() -> None:
-    it = stage("beta", "gamma", "delta", limits=PeerLimits(auto_fence=True))
-    silent(it, "beta", "gamma")
+    cluster = stage("beta", "gamma", "delta", limits=PeerLimits(auto_fence=True))
+    silent(cluster, "beta", "gamma")
     absent = Absence("gamma", True, 1, "gamma")
-    it.handle_input(it.peers["gamma"].ticked(1, leaving="supervisord", absences=(absent,)))
-    it.seconds(6)
-    assert it.core.view().fences == (replace(FENCED, auto=True),)
-    assert it.state("gamma") is AddressState.SILENT
+    cluster.handle_input(
+        cluster.peers["gamma"].ticked(1, leaving="supervisord", absences=(absent,))
+    )
+    cluster.seconds(6)
+    assert cluster.core.view().fences == (replace(FENCED, auto=True),)
+    assert cluster.state("gamma") is AddressState.SILENT
 
 
 def test_automatic_fence_from_a_peer_is_ignored_while_the_host_is_running() -> None:
-    it = stage("beta", "gamma")
+    cluster = stage("beta", "gamma")
     auto = Fence("beta", 0, True, "gamma", auto=True)
-    it.handle_input(it.peers["gamma"].ticked(1, fences=(auto,)))
-    assert it.state("beta") is AddressState.RUNNING
-    silent(it, "beta")
-    it.seconds(6)
-    it.handle_input(it.peers["gamma"].ticked(9_000, fences=(auto,)))
-    assert it.state("beta") is AddressState.ISOLATING
+    cluster.handle_input(cluster.peers["gamma"].ticked(1, fences=(auto,)))
+    assert cluster.state("beta") is AddressState.RUNNING
+    silent(cluster, "beta")
+    cluster.seconds(6)
+    cluster.handle_input(cluster.peers["gamma"].ticked(9_000, fences=(auto,)))
+    assert cluster.state("beta") is AddressState.ISOLATING

@@ -12,18 +12,18 @@ from tests.support.core.taps import tap
 
 
 def test_leave_notice_marks_the_host_absent_even_if_no_peer_was_reachable() -> None:
-    it = stage("beta", "gamma", met=False)
+    cluster = stage("beta", "gamma", met=False)
     own = tap(LOCAL)
-    it.handle_input(own.loaded())
-    it.handle_input(own.leaving("shutdown"))
-    (last,) = of(SendHeartbeat, it.handle_input(AgentLeaving(True)))
+    cluster.handle_input(own.loaded())
+    cluster.handle_input(own.leaving("shutdown"))
+    (last,) = of(SendHeartbeat, cluster.handle_input(AgentLeaving(True)))
     assert [(each.address, each.absent) for each in last.heartbeat.absences] == [(LOCAL, True)]
 
 
 def test_one_way_link_is_detected_from_two_heartbeats_at_the_same_instant() -> None:
-    it = stage("beta", "gamma")
-    beta = it.peers["beta"]
+    cluster = stage("beta", "gamma")
+    beta = cluster.peers["beta"]
     beta.heartbeat = replace(beta.heartbeat, reachable=())
-    it.handle_input(beta.ticked(2000))
-    it.seconds(10)
-    assert warned(it.core.view(), "one_way_link")
+    cluster.handle_input(beta.ticked(2000))
+    cluster.seconds(10)
+    assert warned(cluster.core.view(), "one_way_link")

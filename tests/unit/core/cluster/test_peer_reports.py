@@ -18,16 +18,16 @@ OURS = Digests("list", "options", options=("tick_period = 1",))
 
 def modern() -> Stage:
     """Return alpha among peers that send short heartbeats and can reach every host."""
-    it = stage("beta", "gamma", digests=OURS)
-    for peer in it.peers.values():
+    cluster = stage("beta", "gamma", digests=OURS)
+    for peer in cluster.peers.values():
         peer.heartbeat = replace(peer.heartbeat, reachable=(), peers=PeerSets())
-    it.seconds(1)
-    return it
+    cluster.seconds(1)
+    return cluster
 
 
-def next_heartbeat(it: Stage) -> Heartbeat:
-    it.seconds(1)
-    heartbeat: Heartbeat = of(SendHeartbeat, it.seconds(1))[-1].heartbeat
+def next_heartbeat(cluster: Stage) -> Heartbeat:
+    cluster.seconds(1)
+    heartbeat: Heartbeat = of(SendHeartbeat, cluster.seconds(1))[-1].heartbeat
     return heartbeat
 
 
@@ -42,15 +42,15 @@ def test_heartbeat_omits_host_names_if_all_peers_have_the_same_configuration() -
 
 
 def test_short_heartbeat_reports_an_unreachable_host_by_index() -> None:
-    it = modern()
-    it.peers["gamma"].heartbeats = False
-    it.seconds(7)
-    assert it.state("gamma") is A.RUNNING, "beta does not say that it misses gamma"
-    it.peers["beta"].heartbeat = replace(
-        it.peers["beta"].heartbeat, peers=PeerSets(unreachable="2")
+    cluster = modern()
+    cluster.peers["gamma"].heartbeats = False
+    cluster.seconds(7)
+    assert cluster.state("gamma") is A.RUNNING, "beta does not say that it misses gamma"
+    cluster.peers["beta"].heartbeat = replace(
+        cluster.peers["beta"].heartbeat, peers=PeerSets(unreachable="2")
     )
-    heartbeat = next_heartbeat(it)
-    assert it.state("gamma") is A.SILENT
+    heartbeat = next_heartbeat(cluster)
+    assert cluster.state("gamma") is A.SILENT
     assert (heartbeat.peers, heartbeat.away) == (PeerSets(unreachable="2", silent="2"), ())
 
 
@@ -64,35 +64,35 @@ def test_short_heartbeat_reports_an_unreachable_host_by_index() -> None:
 def test_heartbeat_lists_host_names_if_a_peer_has_another_configuration(
     changes: dict[str, object],
 ) -> None:
-    it = modern()
-    gamma = it.peers["gamma"]
+    cluster = modern()
+    gamma = cluster.peers["gamma"]
     gamma.heartbeat = replace(gamma.heartbeat, reachable=(LOCAL,), **changes)  # type: ignore[arg-type]
-    heartbeat = next_heartbeat(it)
+    heartbeat = next_heartbeat(cluster)
     assert (heartbeat.reachable, heartbeat.running) == (("beta", "gamma"), (LOCAL, "beta", "gamma"))
     assert heartbeat.digests == OURS
 
 
 def test_indexes_from_a_peer_with_another_address_list_are_ignored() -> None:
     """That peer's list may not contain this host, so its empty sets prove nothing."""
-    it = modern()
-    gamma = it.peers["gamma"]
+    cluster = modern()
+    gamma = cluster.peers["gamma"]
     gamma.heartbeat = replace(gamma.heartbeat, digests=replace(OURS, addresses="other"))
-    it.seconds(6)
-    assert warned(it.core.view(), "one_way_link", "host:gamma")
+    cluster.seconds(6)
+    assert warned(cluster.core.view(), "one_way_link", "host:gamma")
 
 
 def test_out_of_range_host_indexes_are_ignored() -> None:
-    it = modern()
+    cluster = modern()
     sets = PeerSets("99999", "x" + "f" * 99, "7", "7", "7")
-    it.peers["beta"].heartbeat = replace(it.peers["beta"].heartbeat, peers=sets)
-    assert next_heartbeat(it).peers == PeerSets()
+    cluster.peers["beta"].heartbeat = replace(cluster.peers["beta"].heartbeat, peers=sets)
+    assert next_heartbeat(cluster).peers == PeerSets()
 
 
 def test_absence_records_are_sent_until_all_peers_have_them() -> None:
-    it = modern()
-    it.handle_input(SetAbsence("gamma"))
-    for peer in it.peers.values():
-        heartbeat = next_heartbeat(it)
+    cluster = modern()
+    cluster.handle_input(SetAbsence("gamma"))
+    for peer in cluster.peers.values():
+        heartbeat = next_heartbeat(cluster)
         assert [register.address for register in heartbeat.absences] == ["gamma"]
         peer.heartbeat = replace(peer.heartbeat, absences_sum=heartbeat.absences_sum)
-    assert next_heartbeat(it).absences == ()
+    assert next_heartbeat(cluster).absences == ()

@@ -195,14 +195,14 @@ def test_cache_of_call_results_is_bounded() -> None:
 
 @pytest.mark.parametrize("runs", [True, False])
 def test_core_executes_calls_only_from_running_peers(runs: bool) -> None:
-    it = stage("beta")
+    cluster = stage("beta")
     if not runs:
-        it.peers["beta"].heartbeats = False
-        it.seconds(6)
-    heartbeat = of(SendHeartbeat, it.seconds(1))[-1].heartbeat.number
-    it.handle_input(CallReceived("beta", replace(CALL, agent_boot="1", heartbeat=heartbeat)))
-    assert bool(of(RunLocal, it.outputs)) == runs
-    assert bool(of(SendCallResult, it.outputs)) != runs
+        cluster.peers["beta"].heartbeats = False
+        cluster.seconds(6)
+    heartbeat = of(SendHeartbeat, cluster.seconds(1))[-1].heartbeat.number
+    cluster.handle_input(CallReceived("beta", replace(CALL, agent_boot="1", heartbeat=heartbeat)))
+    assert bool(of(RunLocal, cluster.outputs)) == runs
+    assert bool(of(SendCallResult, cluster.outputs)) != runs
 
 
 def test_calls_are_retried_less_often_while_many_are_pending() -> None:

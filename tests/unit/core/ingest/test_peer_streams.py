@@ -30,131 +30,131 @@ def events(outputs: list[Output]) -> list[tuple[str, str, str]]:
 
 
 def test_record_from_a_peer_is_published_as_a_process_event() -> None:
-    it = stage("beta")
-    outputs = it.handle_input(changed(it.peers["beta"], "web", S.RUNNING, wall_ns=5))
+    cluster = stage("beta")
+    outputs = cluster.handle_input(changed(cluster.peers["beta"], "web", S.RUNNING, wall_ns=5))
     assert events(outputs) == [("web", "RUNNING", "beta")]
-    assert it.process().addresses == ("beta",)
+    assert cluster.process().addresses == ("beta",)
 
 
 def test_local_records_are_sent_to_the_peers() -> None:
-    it = stage("beta")
+    cluster = stage("beta")
     change = ProcessChanged(LOCAL, "b1", 1, 0, "shop", "web", S.RUNNING)
-    assert of(AppendRecord, it.handle_input(change)) == [AppendRecord(change)]
+    assert of(AppendRecord, cluster.handle_input(change)) == [AppendRecord(change)]
 
 
 def test_replaced_local_snapshot_is_sent_to_the_peers_as_a_reset() -> None:
-    it = stage("beta")
+    cluster = stage("beta")
     ours = tap(LOCAL, web="RUNNING")
     known = tuple(ours.known.values())
-    outputs = it.handle_input(ProcessListLoaded(LOCAL, "b1", 9, known, (1, 9)))
+    outputs = cluster.handle_input(ProcessListLoaded(LOCAL, "b1", 9, known, (1, 9)))
     assert of(AppendRecord, outputs) == [AppendRecord(GroupsReset(LOCAL, "b1", 9, known))]
 
 
 def test_single_host_sends_no_stream_records() -> None:
-    it = stage()
+    cluster = stage()
     change = ProcessChanged(LOCAL, "b1", 1, 0, "shop", "web", S.RUNNING)
-    assert of(AppendRecord, it.handle_input(change)) == []
+    assert of(AppendRecord, cluster.handle_input(change)) == []
 
 
 def test_missing_records_are_requested_until_they_arrive() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
     gap_fetch = FetchStream("beta", "1", whole=False)
-    assert of(FetchStream, it.handle_input(StreamGap("beta", "1"))) == [gap_fetch]
-    assert of(FetchStream, it.seconds(1)) == [gap_fetch]
-    it.handle_input(changed(beta, "web", S.RUNNING))
-    assert of(FetchStream, it.seconds(1)) == []
+    assert of(FetchStream, cluster.handle_input(StreamGap("beta", "1"))) == [gap_fetch]
+    assert of(FetchStream, cluster.seconds(1)) == [gap_fetch]
+    cluster.handle_input(changed(beta, "web", S.RUNNING))
+    assert of(FetchStream, cluster.seconds(1)) == []
 
 
 def test_events_covered_only_by_a_snapshot_are_fetched_from_the_history() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
-    it.handle_input(StreamGap("beta", "1"))
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
+    cluster.handle_input(StreamGap("beta", "1"))
     for state in (S.STARTING, S.RUNNING):
         beta.tap.change("shop", "web", state)
-    outputs = it.handle_input(beta.fetched())
+    outputs = cluster.handle_input(beta.fetched())
     assert of(FetchHistory, outputs) == [FetchHistory("beta", HistoryQuery(1, "beta", "b1", 0))]
-    assert it.process().state is S.RUNNING
-    assert of(FetchStream, it.seconds(1)) == []
+    assert cluster.process().state is S.RUNNING
+    assert of(FetchStream, cluster.seconds(1)) == []
 
 
 def test_record_covered_by_a_snapshot_is_not_published_again() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
     record = beta.tap.change("shop", "web", S.RUNNING)
-    it.handle_input(beta.fetched())
-    assert it.handle_input(beta.got(record)) == []
+    cluster.handle_input(beta.fetched())
+    assert cluster.handle_input(beta.got(record)) == []
 
 
 def test_events_that_a_restarted_agent_skips_are_fetched_from_the_history() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
     beta.tap.change("shop", "web", S.STARTING)
-    outputs = it.handle_input(changed(beta, "web", S.RUNNING))
+    outputs = cluster.handle_input(changed(beta, "web", S.RUNNING))
     assert of(FetchHistory, outputs) == [FetchHistory("beta", HistoryQuery(1, "beta", "b1", 0))]
-    assert it.process().state is S.RUNNING
+    assert cluster.process().state is S.RUNNING
 
 
 @pytest.mark.parametrize("boot", ["2", ""])
 def test_stream_of_another_agent_incarnation_is_ignored(boot: str) -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
     change = beta.tap.change("shop", "web", S.RUNNING)
-    assert events(it.handle_input(StreamRecordReceived("beta", boot, change))) == []
-    assert it.handle_input(StreamGap("beta", boot))[:0] == []
-    assert of(FetchStream, it.handle_input(StreamGap("beta", boot))) == []
-    it.handle_input(
+    assert events(cluster.handle_input(StreamRecordReceived("beta", boot, change))) == []
+    assert cluster.handle_input(StreamGap("beta", boot))[:0] == []
+    assert of(FetchStream, cluster.handle_input(StreamGap("beta", boot))) == []
+    cluster.handle_input(
         SnapshotReceived("beta", boot, PeerSnapshot("b1", 1, tuple(beta.tap.known.values())))
     )
-    assert it.core.view().processes == ()
+    assert cluster.core.view().processes == ()
 
 
 def test_record_about_another_host_is_dropped() -> None:
-    it = stage("beta", "gamma")
-    gamma = it.peers["gamma"]
+    cluster = stage("beta", "gamma")
+    gamma = cluster.peers["gamma"]
     foreign = replace(gamma.tap.change("shop", "web", S.RUNNING), address="beta")
-    assert events(it.handle_input(gamma.got(foreign))) == []
-    assert it.core.view().dropped == (("gamma", 1),)
+    assert events(cluster.handle_input(gamma.got(foreign))) == []
+    assert cluster.core.view().dropped == (("gamma", 1),)
 
 
 def test_group_removals_and_resets_of_a_peer_are_applied() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
-    it.handle_input(changed(beta, "web", S.RUNNING))
-    it.handle_input(beta.got(beta.tap.remove("shop")))
-    assert it.core.view().processes == ()
-    it.handle_input(beta.got(beta.tap.reset([*tap("beta", db="FATAL").known.values()])))
-    assert it.process("db").state is S.FATAL
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
+    cluster.handle_input(changed(beta, "web", S.RUNNING))
+    cluster.handle_input(beta.got(beta.tap.remove("shop")))
+    assert cluster.core.view().processes == ()
+    cluster.handle_input(beta.got(beta.tap.reset([*tap("beta", db="FATAL").known.values()])))
+    assert cluster.process("db").state is S.FATAL
 
 
 def test_snapshots_are_served_only_for_this_host_and_running_peers() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
-    it.handle_input(changed(beta, "web", S.RUNNING))
-    of_beta = it.core.peer_list("beta")
-    of_us = it.core.peer_list(LOCAL)
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
+    cluster.handle_input(changed(beta, "web", S.RUNNING))
+    of_beta = cluster.core.peer_list("beta")
+    of_us = cluster.core.peer_list(LOCAL)
     assert of_beta is not None
     assert (of_beta.tap_seq, [p.state for p in of_beta.processes]) == (1, [S.RUNNING])
     assert of_us == PeerSnapshot("b1", 0, (), tap_number=0)
-    assert it.core.peer_list("nobody") is None
+    assert cluster.core.peer_list("nobody") is None
     beta.heartbeats = False
-    it.seconds(6)
-    assert it.core.peer_list("beta") is None
+    cluster.seconds(6)
+    assert cluster.core.peer_list("beta") is None
 
 
 def test_relayed_snapshot_includes_the_desired_state_and_losses_that_the_peer_sent() -> None:
     """The stream continues after the snapshot, so anything missing from it would be lost."""
-    it = stage("beta", "gamma")
-    beta = it.peers["beta"]
-    for peer in it.peers.values():
+    cluster = stage("beta", "gamma")
+    beta = cluster.peers["beta"]
+    for peer in cluster.peers.values():
         peer.saves = False  # the snapshot omits records that are committed to the table
     records = (
         DesiredState("", "beta", stop=Cause(5)),
         HostLost("delta", "1", 3, 5, ()),
     )
     for record in records:
-        it.handle_input(beta.got(record))
-    listed = it.core.peer_list("beta")
+        cluster.handle_input(beta.got(record))
+    listed = cluster.core.peer_list("beta")
     assert listed is not None
     assert (*listed.desired, *listed.lost) == records
 
@@ -164,10 +164,10 @@ def test_no_snapshot_is_served_before_the_local_process_list_is_loaded() -> None
 
 
 def test_snapshot_is_refetched_after_late_heartbeats_from_a_previous_incarnation() -> None:
-    it = stage("beta")
-    beta = it.peers["beta"]
+    cluster = stage("beta")
+    beta = cluster.peers["beta"]
     beta.boot = "dead"  # a frozen NATS server delivers old heartbeats only now
-    it.seconds(1)
+    cluster.seconds(1)
     beta.boot = "1"
-    asked = of(FetchStream, it.seconds(1))
+    asked = of(FetchStream, cluster.seconds(1))
     assert [(each.address, each.incarnation) for each in asked] == [("beta", "1")]

@@ -25,13 +25,13 @@ class TwoHosts:
     """Alpha and beta, on both of which web runs."""
 
     def __init__(self) -> None:
-        self.it: Stage = stage("beta")
+        self.stage: Stage = stage("beta")
         self.tap = Tap(LOCAL)
         self.wall_ns = 0
         for state in (S.STARTING, S.RUNNING):
             self.change(state)
             self.beta(state)
-        self.it.forget()
+        self.stage.forget()
 
     def change(self, state: S, expected: bool = True, again: bool = False) -> list[Output]:
         self.wall_ns += 1
@@ -39,12 +39,12 @@ class TwoHosts:
             "shop", "web", state, wall_ns=self.wall_ns, expected=expected, again=again
         )
         assert isinstance(input_, ProcessChanged)
-        return self.it.handle_input(input_)
+        return self.stage.handle_input(input_)
 
     def beta(self, state: S) -> list[Output]:
         self.wall_ns += 1
-        return self.it.handle_input(
-            changed(self.it.peers["beta"], "web", state, wall_ns=self.wall_ns)
+        return self.stage.handle_input(
+            changed(self.stage.peers["beta"], "web", state, wall_ns=self.wall_ns)
         )
 
     def order(
@@ -52,16 +52,16 @@ class TwoHosts:
     ) -> tuple[list[RunLocal], list[SendCall]]:
         start = DirectCommand(9, ("shop:web",), argument, wait)
         stop = MasterRequest(9, Request("stop_process", ("shop:web",)), wait)
-        outputs = self.it.handle_input(start if action == "start" else stop)
+        outputs = self.stage.handle_input(start if action == "start" else stop)
         return of(RunLocal, outputs), of(SendCall, outputs)
 
     def responses(self) -> list[CompleteRequest]:
-        return of(CompleteRequest, self.it.outputs)
+        return of(CompleteRequest, self.stage.outputs)
 
     def stopped_by_both(self, wait: bool) -> None:
         (do,), (ask,) = self.order("stop", wait)
-        self.it.handle_input(LocalResult(do.call_id))
-        self.it.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
+        self.stage.handle_input(LocalResult(do.call_id))
+        self.stage.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
 
 
 def test_stop_is_sent_to_every_host_that_runs_the_process() -> None:
@@ -83,9 +83,9 @@ def test_stop_is_sent_for_a_process_awaiting_autorestart() -> None:
 def test_stop_without_wait_completes_when_all_hosts_have_accepted_it() -> None:
     cluster = TwoHosts()
     (do,), (ask,) = cluster.order("stop", wait=False)
-    cluster.it.handle_input(LocalResult(do.call_id))
+    cluster.stage.handle_input(LocalResult(do.call_id))
     assert cluster.responses() == []
-    cluster.it.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
+    cluster.stage.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
     assert cluster.responses() == [CompleteRequest(9)]
 
 
@@ -103,16 +103,16 @@ def test_stop_with_wait_completes_when_the_process_has_stopped_everywhere() -> N
 def test_error_from_one_host_fails_the_request() -> None:
     cluster = TwoHosts()
     (do,), (ask,) = cluster.order("stop", wait=True)
-    cluster.it.handle_input(LocalResult(do.call_id, "FAILED", "shop:web"))
-    cluster.it.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
+    cluster.stage.handle_input(LocalResult(do.call_id, "FAILED", "shop:web"))
+    cluster.stage.handle_input(CallResultReceived("beta", CallResult(ask.call.call_id)))
     assert cluster.responses() == [CompleteRequest(9, "FAILED", "shop:web")]
 
 
 def test_timeout_error_names_the_peer_that_did_not_respond() -> None:
     cluster = TwoHosts()
     (do,), _ = cluster.order("stop", wait=True)
-    cluster.it.handle_input(LocalResult(do.call_id))
-    cluster.it.seconds(TIMEOUT_S + 1)
+    cluster.stage.handle_input(LocalResult(do.call_id))
+    cluster.stage.seconds(TIMEOUT_S + 1)
     (response,) = cluster.responses()
     assert response.fault == "FAILED"
     assert "beta did not respond" in response.text
@@ -149,7 +149,7 @@ def test_start_with_wait_succeeds_or_fails_with_the_final_process_state(
     cluster.change(S.STOPPING)
     cluster.change(S.STOPPED)
     (do,), _ = cluster.order("start", wait=True)
-    cluster.it.handle_input(LocalResult(do.call_id))
+    cluster.stage.handle_input(LocalResult(do.call_id))
     for under_way in (S.STARTING, S.BACKOFF, S.STARTING):
         cluster.change(under_way)
     assert cluster.responses() == []
@@ -162,7 +162,7 @@ def test_start_with_wait_succeeds_or_fails_with_the_final_process_state(
 def test_direct_command_with_wait_times_out() -> None:
     cluster = TwoHosts()
     cluster.stopped_by_both(wait=True)
-    cluster.it.seconds(round(LIMIT_S) + 1)
+    cluster.stage.seconds(round(LIMIT_S) + 1)
     (response,) = cluster.responses()
     assert response.fault == "FAILED"
     assert "timed out after" in response.text
@@ -171,22 +171,22 @@ def test_direct_command_with_wait_times_out() -> None:
 def test_pending_stop_counts_a_removed_process_as_stopped() -> None:
     cluster = TwoHosts()
     cluster.stopped_by_both(wait=True)
-    cluster.it.handle_input(cluster.tap.remove("shop"))
+    cluster.stage.handle_input(cluster.tap.remove("shop"))
     cluster.beta(S.STOPPED)
     assert cluster.responses() == [CompleteRequest(9)]
 
 
 def test_stop_fails_if_the_master_does_not_confirm_the_intent() -> None:
-    it = ManagedCluster(ranks(web=1))
-    it.execute_all()
-    it.elect("beta", 5)
-    it.seconds(1)
-    it.handle_input(MasterRequest(50, Request("stop_process", ("shop:web",))))
-    it.mute.add("")  # drop the request to the master
-    it.execute_all()
-    assert it.response(50) is None
-    it.seconds(TIMEOUT_S + 1)
-    response = it.response(50)
+    cluster = ManagedCluster(ranks(web=1))
+    cluster.execute_all()
+    cluster.elect("beta", 5)
+    cluster.seconds(1)
+    cluster.handle_input(MasterRequest(50, Request("stop_process", ("shop:web",))))
+    cluster.mute.add("")  # drop the request to the master
+    cluster.execute_all()
+    assert cluster.response(50) is None
+    cluster.seconds(TIMEOUT_S + 1)
+    response = cluster.response(50)
     assert response is not None
     assert response.fault == "FAILED"
     assert "but the master has not confirmed it" in response.text
@@ -199,8 +199,8 @@ def test_stop_completes_when_a_snapshot_shows_that_the_process_was_started_again
     cluster.change(S.STOPPED)
     cluster.beta(S.STOPPING)
     assert cluster.responses() == []
-    beta = cluster.it.peers["beta"]
+    beta = cluster.stage.peers["beta"]
     for state in (S.STOPPED, S.STARTING, S.RUNNING):  # none of these events is delivered
         beta.tap.change("shop", "web", state)
-    cluster.it.handle_input(beta.fetched())
+    cluster.stage.handle_input(beta.fetched())
     assert cluster.responses() == [CompleteRequest(9)]

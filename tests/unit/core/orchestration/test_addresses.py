@@ -24,45 +24,47 @@ def rule(*addresses: str, single: bool = True) -> ProcessRule:
     )
 
 
-def set_labels(it: ManagedCluster, host: str, *labels: str) -> None:
-    it.peers[host].heartbeat = replace(it.peers[host].heartbeat, labels=labels)
-    it.seconds(1)
+def set_labels(cluster: ManagedCluster, host: str, *labels: str) -> None:
+    cluster.peers[host].heartbeat = replace(cluster.peers[host].heartbeat, labels=labels)
+    cluster.seconds(1)
 
 
-def numbered(it: ManagedCluster, host: str, name: str, index: int) -> None:
+def numbered(cluster: ManagedCluster, host: str, name: str, index: int) -> None:
     """Give a host one program whose name uses `process_num`."""
-    it.remove_group(host)
-    it.deliver(host, it.taps[host].add("shop", [ProcessInfo("shop", name, S.STOPPED, index=index)]))
+    cluster.remove_group(host)
+    cluster.deliver(
+        host, cluster.taps[host].add("shop", [ProcessInfo("shop", name, S.STOPPED, index=index)])
+    )
 
 
-def label_warnings(it: ManagedCluster) -> list[Notice]:
-    return [each for each in warned(it.core.view(), "label_unknown") if each.item == "gpu"]
+def label_warnings(cluster: ManagedCluster) -> list[Notice]:
+    return [each for each in warned(cluster.core.view(), "label_unknown") if each.item == "gpu"]
 
 
 def test_a_program_starts_as_soon_as_a_host_has_its_label() -> None:
-    it = ManagedCluster({WEB: rule("@gpu"), "shop:probe": rule("@gpu", single=False)})
-    assert it.pending() == []
-    assert len(label_warnings(it)) == 1
-    set_labels(it, "gamma", "gpu")
-    assert sorted(it.execute_all()) == ["start shop:probe at gamma", "start shop:web at gamma"]
-    assert label_warnings(it) == []
-    assert dict(it.why(WEB).places)["beta"] == "is not among the addresses in its rule"
+    cluster = ManagedCluster({WEB: rule("@gpu"), "shop:probe": rule("@gpu", single=False)})
+    assert cluster.pending() == []
+    assert len(label_warnings(cluster)) == 1
+    set_labels(cluster, "gamma", "gpu")
+    assert sorted(cluster.execute_all()) == ["start shop:probe at gamma", "start shop:web at gamma"]
+    assert label_warnings(cluster) == []
+    assert dict(cluster.why(WEB).places)["beta"] == "is not among the addresses in its rule"
 
 
 def test_warns_about_a_program_with_instances_each_for_which_no_host_is_selected() -> None:
-    it = ManagedCluster({"shop:probe_3": rule("@", single=False)})
-    assert warned(it.core.view(), "no_allowed_host", "process:shop:probe_3")
+    cluster = ManagedCluster({"shop:probe_3": rule("@", single=False)})
+    assert warned(cluster.core.view(), "no_allowed_host", "process:shop:probe_3")
 
 
 def test_a_host_that_is_down_keeps_its_position_in_a_label() -> None:
     rules = {f"shop:web_{n}": replace(rule("#", "@gpu"), start_sequence=0) for n in (0, 1)}
-    it = ManagedCluster(rules)
-    set_labels(it, "gamma", "gpu")
-    set_labels(it, "beta", "gpu")
-    it.lose("beta")
-    it.ask_master("start_process", "shop:web_1")
-    assert it.execute_all() == ["start shop:web_1 at gamma"]
-    assert dict(it.why("shop:web_0").places) == {
+    cluster = ManagedCluster(rules)
+    set_labels(cluster, "gamma", "gpu")
+    set_labels(cluster, "beta", "gpu")
+    cluster.lose("beta")
+    cluster.ask_master("start_process", "shop:web_1")
+    assert cluster.execute_all() == ["start shop:web_1 at gamma"]
+    assert dict(cluster.why("shop:web_0").places) == {
         "alpha": "is not among the addresses in its rule",
         "beta": "is SILENT",
         "gamma": "is not selected: # in its rule selects beta",
@@ -70,39 +72,41 @@ def test_a_host_that_is_down_keeps_its_position_in_a_label() -> None:
 
 
 def test_a_change_of_labels_moves_no_running_process_but_applies_to_the_next_start() -> None:
-    it = ManagedCluster({WEB: rule("#", "@gpu")})
-    set_labels(it, "gamma", "gpu")
-    assert it.execute_all() == ["start shop:web at gamma"]
-    set_labels(it, "beta", "gpu")
-    assert it.run_for(3) == []
-    it.ask_master("restart_process", WEB)
-    assert it.execute_all() == ["stop shop:web at gamma", "start shop:web at beta"]
+    cluster = ManagedCluster({WEB: rule("#", "@gpu")})
+    set_labels(cluster, "gamma", "gpu")
+    assert cluster.execute_all() == ["start shop:web at gamma"]
+    set_labels(cluster, "beta", "gpu")
+    assert cluster.run_for(3) == []
+    cluster.ask_master("restart_process", WEB)
+    assert cluster.execute_all() == ["stop shop:web at gamma", "start shop:web at beta"]
 
 
 def test_the_crash_of_a_process_on_a_member_that_has_lost_its_label_is_handled() -> None:
-    it = ManagedCluster({WEB: rule("@gpu")}, directors=("alpha",))
-    set_labels(it, "gamma", "gpu")
-    assert it.execute_all() == ["start shop:web at gamma"]
-    set_labels(it, "gamma")
-    set_labels(it, "beta", "gpu")
-    assert it.run_for(3) == []
-    it.report_states(WEB, "gamma", S.EXITED, expected=False)
-    assert it.run_for(15) == ["start shop:web at beta"]
+    cluster = ManagedCluster({WEB: rule("@gpu")}, directors=("alpha",))
+    set_labels(cluster, "gamma", "gpu")
+    assert cluster.execute_all() == ["start shop:web at gamma"]
+    set_labels(cluster, "gamma")
+    set_labels(cluster, "beta", "gpu")
+    assert cluster.run_for(3) == []
+    cluster.report_states(WEB, "gamma", S.EXITED, expected=False)
+    assert cluster.run_for(15) == ["start shop:web at beta"]
 
 
 def test_the_reported_index_takes_precedence_over_the_number_in_the_name() -> None:
-    it = ManagedCluster({"shop:disk_01": replace(rule("#"), start_sequence=0)})
+    cluster = ManagedCluster({"shop:disk_01": replace(rule("#"), start_sequence=0)})
     for host in ("alpha", "beta", "gamma"):
-        numbered(it, host, "disk_01", 0)
-    it.ask_master("start_process", "shop:disk_01")
-    assert it.execute_all() == ["start shop:disk_01 at alpha"]
+        numbered(cluster, host, "disk_01", 0)
+    cluster.ask_master("start_process", "shop:disk_01")
+    assert cluster.execute_all() == ["start shop:disk_01 at alpha"]
 
 
 def test_the_index_that_a_member_reports_does_not_move_a_process_off_another_host() -> None:
-    it = ManagedCluster({"shop:disk_0": replace(rule("#"), start_sequence=0)}, directors=("alpha",))
-    numbered(it, "gamma", "disk_0", 1)
-    it.ask_master("start_process", "shop:disk_0")
-    assert it.execute_all() == ["start shop:disk_0 at alpha"]
+    cluster = ManagedCluster(
+        {"shop:disk_0": replace(rule("#"), start_sequence=0)}, directors=("alpha",)
+    )
+    numbered(cluster, "gamma", "disk_0", 1)
+    cluster.ask_master("start_process", "shop:disk_0")
+    assert cluster.execute_all() == ["start shop:disk_0 at alpha"]
 
 
 def shuts_down(*addresses: str) -> ProcessRule:
@@ -110,12 +114,14 @@ def shuts_down(*addresses: str) -> ProcessRule:
 
 
 def test_shutdown_overrides_autorestart_once_a_change_of_labels_selects_the_host() -> None:
-    it = ManagedCluster({"shop:web_1": replace(shuts_down("#", "@gpu", "alpha"), start_sequence=0)})
-    set_labels(it, "beta", "gpu")
-    set_labels(it, "gamma", "gpu")
-    assert not it.taps["alpha"].runs.instruction("shop:web_1").reports_crashes
-    set_labels(it, "gamma")
-    assert it.taps["alpha"].runs.instruction("shop:web_1").reports_crashes
+    cluster = ManagedCluster(
+        {"shop:web_1": replace(shuts_down("#", "@gpu", "alpha"), start_sequence=0)}
+    )
+    set_labels(cluster, "beta", "gpu")
+    set_labels(cluster, "gamma", "gpu")
+    assert not cluster.taps["alpha"].runs.instruction("shop:web_1").reports_crashes
+    set_labels(cluster, "gamma")
+    assert cluster.taps["alpha"].runs.instruction("shop:web_1").reports_crashes
 
 
 @pytest.mark.parametrize("origin", Origin)

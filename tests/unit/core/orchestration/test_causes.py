@@ -31,26 +31,26 @@ SERVICE = ProcessRule(
 
 
 def started(**rules: ProcessRule) -> ManagedCluster:
-    it = ManagedCluster({f"shop:{name}": rule for name, rule in rules.items()})
-    it.execute_all()
-    return it
+    cluster = ManagedCluster({f"shop:{name}": rule for name, rule in rules.items()})
+    cluster.execute_all()
+    return cluster
 
 
-def events(it: ManagedCluster, name: str = "web") -> list[tuple[str, str, str, str]]:
+def events(cluster: ManagedCluster, name: str = "web") -> list[tuple[str, str, str, str]]:
     """Return the host, state, cause and previous host of each published event of a process."""
     return [
         (each.body.address, each.body.state.name, each.facts.cause, each.facts.previous_address)
-        for each in it.outputs
+        for each in cluster.outputs
         if isinstance(each, Publish) and isinstance(each.body, ProcessEvent)
         if each.facts and each.body.name == name
     ]
 
 
-def status_facts(it: ManagedCluster) -> ProcessFacts:
+def status_facts(cluster: ManagedCluster) -> ProcessFacts:
     """Return the facts of the last published process status."""
     return [
         each.facts
-        for each in it.outputs
+        for each in cluster.outputs
         if isinstance(each, Publish) and isinstance(each.body, ProcessStatus) and each.facts
     ][-1]
 
@@ -63,40 +63,43 @@ def test_first_start_is_automatic_and_has_no_previous_host() -> None:
 
 
 def test_start_after_the_loss_of_a_host_names_that_host() -> None:
-    it = started(web=SERVICE)
-    it.lose("beta")
-    assert status_facts(it).cause == "host_lost"
-    it.execute_all()
-    assert events(it)[-1] == ("gamma", "RUNNING", "host_lost", "beta")
-    assert (status_facts(it).cause, status_facts(it).previous_address) == ("host_lost", "beta")
+    cluster = started(web=SERVICE)
+    cluster.lose("beta")
+    assert status_facts(cluster).cause == "host_lost"
+    cluster.execute_all()
+    assert events(cluster)[-1] == ("gamma", "RUNNING", "host_lost", "beta")
+    assert (status_facts(cluster).cause, status_facts(cluster).previous_address) == (
+        "host_lost",
+        "beta",
+    )
 
 
 def test_failed_start_does_not_become_the_previous_host() -> None:
-    it = started(web=SERVICE)
-    it.answers[f"{WEB} at gamma"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    it.lose("beta")
-    it.run_for(3)
-    assert ("gamma", "FATAL", "crash", "") in events(it)
-    assert events(it)[-1] == (LOCAL, "RUNNING", "host_lost", "beta")
+    cluster = started(web=SERVICE)
+    cluster.answers[f"{WEB} at gamma"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.lose("beta")
+    cluster.run_for(3)
+    assert ("gamma", "FATAL", "crash", "") in events(cluster)
+    assert events(cluster)[-1] == (LOCAL, "RUNNING", "host_lost", "beta")
 
 
 def test_application_that_restarts_for_a_lost_host_has_that_cause() -> None:
     web = replace(SERVICE, running_failure_strategy=F.RESTART_APPLICATION)
-    it = started(web=web, db=ProcessRule(start_sequence=1))
-    it.lose("beta")
-    it.run_for(3)
-    assert events(it)[-1] == ("gamma", "RUNNING", "host_lost", "beta")
-    assert events(it, "db")[-3:-1] == [
+    cluster = started(web=web, db=ProcessRule(start_sequence=1))
+    cluster.lose("beta")
+    cluster.run_for(3)
+    assert events(cluster)[-1] == ("gamma", "RUNNING", "host_lost", "beta")
+    assert events(cluster, "db")[-3:-1] == [
         (LOCAL, "STOPPED", "host_lost", ""),
         (LOCAL, "STARTING", "host_lost", ""),
     ]
 
 
 def test_drain_sets_the_previous_host_only_on_the_start() -> None:
-    it = started(web=SERVICE)
-    it.set_intent("drained", "beta")
-    it.run_for(2)
-    assert events(it)[2:] == [
+    cluster = started(web=SERVICE)
+    cluster.set_intent("drained", "beta")
+    cluster.run_for(2)
+    assert events(cluster)[2:] == [
         ("beta", "STOPPING", "operator", ""),
         ("beta", "STOPPED", "operator", ""),
         ("gamma", "STARTING", "operator", "beta"),
@@ -105,10 +108,10 @@ def test_drain_sets_the_previous_host_only_on_the_start() -> None:
 
 
 def test_process_that_is_not_moved_from_its_lost_host_keeps_the_cause() -> None:
-    it = started(web=replace(SERVICE, addresses=("beta",)))
-    it.lose("beta")
-    it.run_for(3)
-    assert (it.status(WEB).state, status_facts(it).cause) == (S.FATAL, "host_lost")
+    cluster = started(web=replace(SERVICE, addresses=("beta",)))
+    cluster.lose("beta")
+    cluster.run_for(3)
+    assert (cluster.status(WEB).state, status_facts(cluster).cause) == (S.FATAL, "host_lost")
 
 
 @pytest.mark.parametrize(
@@ -123,11 +126,13 @@ def test_process_that_is_not_moved_from_its_lost_host_keeps_the_cause() -> None:
 def test_exit_has_its_own_cause(
     ended: ExitFacts, has_failover: bool, cause: str, reason: str
 ) -> None:
-    it = started(web=replace(SERVICE, has_failover=has_failover))
-    it.forget()
+    cluster = started(web=replace(SERVICE, has_failover=has_failover))
+    cluster.forget()
     expected = ended.code == 0
-    it.report_states(WEB, "beta", S.EXITED, cause=BY_COMMAND, expected=expected, exit_facts=ended)
-    event, status = [each.facts for each in it.outputs if isinstance(each, Publish)][:2]
+    cluster.report_states(
+        WEB, "beta", S.EXITED, cause=BY_COMMAND, expected=expected, exit_facts=ended
+    )
+    event, status = [each.facts for each in cluster.outputs if isinstance(each, Publish)][:2]
     assert event == status
     assert event is not None
     assert (event.cause, event.reason) == (cause, reason)
@@ -140,19 +145,22 @@ def test_normal_exit_of_a_worker_that_supervisor_restarts_is_no_crash() -> None:
 
 
 def test_restart_by_the_master_after_a_crash_is_a_recovery() -> None:
-    it = started(web=SERVICE)
-    it.report_states(WEB, "beta", S.EXITED, expected=False)
-    it.run_for(3)
-    assert events(it)[-1] == ("beta", "RUNNING", "recovery", "")
+    cluster = started(web=SERVICE)
+    cluster.report_states(WEB, "beta", S.EXITED, expected=False)
+    cluster.run_for(3)
+    assert events(cluster)[-1] == ("beta", "RUNNING", "recovery", "")
 
 
 def test_running_status_does_not_have_the_cause_of_a_crash_on_another_host() -> None:
-    it = ManagedCluster({}, plain=[WEB])
+    cluster = ManagedCluster({}, plain=[WEB])
     moved = ProcessCause(CauseCode.OPERATOR, "moved", previous_address=LOCAL)
-    it.report_states(WEB, "gamma", S.STARTING, S.RUNNING, cause=moved)
-    it.report_states(WEB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
-    it.report_states(WEB, "beta", S.EXITED, expected=False)
-    assert (status_facts(it).cause, status_facts(it).previous_address) == ("operator", LOCAL)
+    cluster.report_states(WEB, "gamma", S.STARTING, S.RUNNING, cause=moved)
+    cluster.report_states(WEB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    cluster.report_states(WEB, "beta", S.EXITED, expected=False)
+    assert (status_facts(cluster).cause, status_facts(cluster).previous_address) == (
+        "operator",
+        LOCAL,
+    )
 
 
 def test_recovered_event_keeps_its_cause_and_previous_host() -> None:

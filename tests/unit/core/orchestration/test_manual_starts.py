@@ -200,14 +200,14 @@ def test_manual_start_overrides_a_stop_on_a_console_but_not_on_other_members(
 
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_manually_started_program_gets_failover_once_new_rules_manage_it(is_stopped: bool) -> None:
-    it = ManagedCluster({}, plain=[TOOL])
-    it.report_states(TOOL, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    cluster = ManagedCluster({}, plain=[TOOL])
+    cluster.report_states(TOOL, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     if is_stopped:
-        it.set_intent("stopped", TOOL)
-        assert it.execute_all() == [f"stop {TOOL} at beta"]
+        cluster.set_intent("stopped", TOOL)
+        assert cluster.execute_all() == [f"stop {TOOL} at beta"]
     rule = ProcessRule(running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS)
-    it.apply_rules(FixedRules({TOOL: rule}, {"free": ApplicationRule()}))
-    assert it.run_for(2) == []
-    assert (DesiredState(TOOL).key in it.core.table.stored) != is_stopped
-    it.lose("beta")
-    assert it.execute_all() == ([] if is_stopped else [f"start {TOOL} at alpha"])
+    cluster.apply_rules(FixedRules({TOOL: rule}, {"free": ApplicationRule()}))
+    assert cluster.run_for(2) == []
+    assert (DesiredState(TOOL).key in cluster.core.table.stored) != is_stopped
+    cluster.lose("beta")
+    assert cluster.execute_all() == ([] if is_stopped else [f"start {TOOL} at alpha"])

@@ -22,55 +22,55 @@ DB = "shop:db"
 
 
 def test_warns_about_a_crashed_program_until_it_runs_again() -> None:
-    it = shop()
-    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
-    (warning,) = warnings(it)
+    cluster = shop()
+    cluster.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    (warning,) = warnings(cluster)
     assert warning.startswith(
         "shop:web is EXITED for 0 s: it ended, on alpha. Not restarted because "
         "it has no failover rule [details: running_failure_strategy is CONTINUE (the default)]. "
         "Hint: "
     )
     assert "run 'supvisors start shop:web' to start it" in warning
-    it.ask_master("start_process", WEB)
-    it.execute_all()
-    assert warnings(it) == []
+    cluster.ask_master("start_process", WEB)
+    cluster.execute_all()
+    assert warnings(cluster) == []
 
 
 def test_warns_about_an_unmanaged_program_that_is_fatal() -> None:
-    it = shop()
-    it.report_states("tool:tool", LOCAL, S.STARTING, S.BACKOFF, S.FATAL)
-    (warning,) = warnings(it)
+    cluster = shop()
+    cluster.report_states("tool:tool", LOCAL, S.STARTING, S.BACKOFF, S.FATAL)
+    (warning,) = warnings(cluster)
     assert warning.startswith(
         "tool:tool is FATAL for 0 s: Supervisor gave up: it ended, on alpha. Hint: "
     )
 
 
 def test_no_warning_when_an_unmanaged_program_exits() -> None:
-    it = shop()
-    it.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING, S.EXITED, expected=False)
-    assert warnings(it) == []
+    cluster = shop()
+    cluster.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING, S.EXITED, expected=False)
+    assert warnings(cluster) == []
 
 
 def test_warning_names_the_host_on_which_a_copy_is_fatal() -> None:
-    it = shop()
-    it.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING)
-    it.report_states("tool:tool", "beta", S.STARTING, S.BACKOFF, S.FATAL)
-    (warning,) = warnings(it)
+    cluster = shop()
+    cluster.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING)
+    cluster.report_states("tool:tool", "beta", S.STARTING, S.BACKOFF, S.FATAL)
+    (warning,) = warnings(cluster)
     assert warning.startswith(
         "tool:tool is FATAL on beta for 0 s: Supervisor gave up: it ended. Hint: "
     )
 
 
 def test_no_warning_for_a_program_that_is_fatal_on_one_host_but_runs_on_another() -> None:
-    it = shop()
-    it.report_states(WEB, "beta", S.STARTING, S.BACKOFF, S.FATAL)
-    assert warnings(it) == []
+    cluster = shop()
+    cluster.report_states(WEB, "beta", S.STARTING, S.BACKOFF, S.FATAL)
+    assert warnings(cluster) == []
 
 
 def test_warns_about_a_program_that_was_lost_with_its_host() -> None:
-    it = shop(addresses=("beta",))
-    it.lose("beta")
-    (warning,) = warnings(it, WEB)
+    cluster = shop(addresses=("beta",))
+    cluster.lose("beta")
+    (warning,) = warnings(cluster, WEB)
     assert "shop:web is FATAL" in warning
     assert (
         "its host beta was lost. Not moved because it has no failover rule [details: "
@@ -79,100 +79,100 @@ def test_warns_about_a_program_that_was_lost_with_its_host() -> None:
 
 
 def test_warns_when_no_host_can_run_a_process() -> None:
-    it = ManagedCluster(ranks(web=1), {"shop": ApplicationRule(0)}, only={WEB: ("beta",)})
-    it.set_intent("drained", "beta")
-    it.ask_master("start_application", "shop")
-    it.execute_all()
-    it.seconds(5)
-    (warning,) = warnings(it, WEB)
+    cluster = ManagedCluster(ranks(web=1), {"shop": ApplicationRule(0)}, only={WEB: ("beta",)})
+    cluster.set_intent("drained", "beta")
+    cluster.ask_master("start_application", "shop")
+    cluster.execute_all()
+    cluster.seconds(5)
+    (warning,) = warnings(cluster, WEB)
     assert "no host can run it" in warning
     assert "beta is drained" in warning
 
 
 def test_warns_about_a_stopped_required_program_only_while_its_application_runs() -> None:
-    it = shop()
-    it.set_intent("stopped", WEB)
-    it.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    (warning,) = warnings(it)
+    cluster = shop()
+    cluster.set_intent("stopped", WEB)
+    cluster.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    (warning,) = warnings(cluster)
     assert ("stopped by an operator on alpha. Hint: run 'supvisors start shop:web'") in warning
-    it.set_intent("disabled", WEB)
-    assert "'supvisors enable shop:web'" in warnings(it)[0]
-    it.set_intent("stopped", DB)
-    it.report_states(DB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    assert warnings(it) == [], "all of it is stopped on purpose"
+    cluster.set_intent("disabled", WEB)
+    assert "'supvisors enable shop:web'" in warnings(cluster)[0]
+    cluster.set_intent("stopped", DB)
+    cluster.report_states(DB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert warnings(cluster) == [], "all of it is stopped on purpose"
 
 
 def test_warns_when_a_program_runs_although_it_is_recorded_as_stopped() -> None:
-    it = shop(required=False)
-    it.set_intent("stopped", WEB)
-    it.seconds(1)
-    (warning,) = warnings(it)
+    cluster = shop(required=False)
+    cluster.set_intent("stopped", WEB)
+    cluster.seconds(1)
+    (warning,) = warnings(cluster)
     assert warning.startswith(
         "still running although recorded as stopped (an operator stopped shop:web): "
         "shop:web on alpha. Hint: "
     )
-    it.execute_all()
-    assert warnings(it) == []
+    cluster.execute_all()
+    assert warnings(cluster) == []
 
 
 def test_no_warning_when_an_operator_stops_an_optional_program() -> None:
-    it = shop(required=False)
-    it.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    assert it.application("shop").minor_failure
-    assert warnings(it) == []
+    cluster = shop(required=False)
+    cluster.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert cluster.application("shop").minor_failure
+    assert warnings(cluster) == []
 
 
 def test_warning_names_the_failure_strategy_that_stopped_a_program() -> None:
-    it = shop(running_failure_strategy=RunningFailureStrategy.STOP_APPLICATION)
-    it.report_states(WEB, LOCAL, S.EXITED, expected=False)
-    it.execute_all()
-    assert [each.split(":")[1].split()[0] for each in warnings(it)] == ["db", "web"]
-    assert "STOP_APPLICATION" in warnings(it, DB)[0]
+    cluster = shop(running_failure_strategy=RunningFailureStrategy.STOP_APPLICATION)
+    cluster.report_states(WEB, LOCAL, S.EXITED, expected=False)
+    cluster.execute_all()
+    assert [each.split(":")[1].split()[0] for each in warnings(cluster)] == ["db", "web"]
+    assert "STOP_APPLICATION" in warnings(cluster, DB)[0]
 
 
 def test_no_warning_for_a_program_that_was_never_requested() -> None:
-    it = ManagedCluster(ranks(web=1), {"shop": ApplicationRule(0)}, plain=("tool:tool",))
-    assert warnings(it) == []
+    cluster = ManagedCluster(ranks(web=1), {"shop": ApplicationRule(0)}, plain=("tool:tool",))
+    assert warnings(cluster) == []
 
 
 def test_no_warning_while_a_start_is_in_progress() -> None:
-    it = ManagedCluster(ranks(db=1, web=2))
-    assert it.pending() == ["start shop:db at alpha"]
-    assert warnings(it) == []
+    cluster = ManagedCluster(ranks(db=1, web=2))
+    assert cluster.pending() == ["start shop:db at alpha"]
+    assert warnings(cluster) == []
 
 
 def test_no_warning_for_a_completed_init_job() -> None:
-    it = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, wait_exit=True)})
-    it.answers[WEB] = (S.STARTING, S.RUNNING, S.EXITED)
-    it.execute_all()
-    assert warnings(it) == []
+    cluster = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, wait_exit=True)})
+    cluster.answers[WEB] = (S.STARTING, S.RUNNING, S.EXITED)
+    cluster.execute_all()
+    assert warnings(cluster) == []
 
 
 def test_warns_about_duplicate_copies_and_names_the_oldest() -> None:
     rules = ranks(web=1)
-    it = ManagedCluster(rules, policy=Policy(conciliation=ConciliationStrategy.USER))
-    it.execute_all()
-    it.report_states(WEB, "beta", S.STARTING, S.RUNNING)
-    (warning,) = warnings(it)
+    cluster = ManagedCluster(rules, policy=Policy(conciliation=ConciliationStrategy.USER))
+    cluster.execute_all()
+    cluster.report_states(WEB, "beta", S.STARTING, S.RUNNING)
+    (warning,) = warnings(cluster)
     assert warning.startswith("shop:web has been running on alpha and beta for 0 s, ")
     assert "--keep HOST shop:web' (the oldest copy is on alpha)" in warning
     assert warning.endswith("'supvisors status --conflicts'")
-    it.report_states(WEB, "beta", S.STOPPING, S.STOPPED)
-    assert warnings(it) == []
+    cluster.report_states(WEB, "beta", S.STOPPING, S.STOPPED)
+    assert warnings(cluster) == []
 
 
 def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
-    it = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
-    it.execute_all()
-    assert warnings(it) == []
-    it.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    assert warnings(it) == [
+    cluster = ManagedCluster({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
+    cluster.execute_all()
+    assert warnings(cluster) == []
+    cluster.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert warnings(cluster) == [
         "shop:web is not running on beta, although its rule requires a copy there: it was stopped "
         f"on beta ({BY_COMMAND.text}). "
         "Hint: to start it, run 'supvisors start shop:web --address beta'"
     ]
-    it.set_intent("drained", "beta")
-    assert warnings(it) == []
+    cluster.set_intent("drained", "beta")
+    assert warnings(cluster) == []
 
 
 @pytest.mark.parametrize(
@@ -184,20 +184,20 @@ def test_format_duration_chooses_a_suitable_unit(seconds: float, words: str) -> 
 
 
 def test_warns_when_a_program_is_removed_from_its_only_allowed_host() -> None:
-    it = shop(addresses=("beta",), required=False)
-    it.update("beta", ["db"])
-    it.run_for(5)  # the update could still add it again
-    (warning,) = warnings(it, WEB)
+    cluster = shop(addresses=("beta",), required=False)
+    cluster.update("beta", ["db"])
+    cluster.run_for(5)  # the update could still add it again
+    (warning,) = warnings(cluster, WEB)
     assert "is FATAL" in warning
     assert "beta does not have the program" in warning
 
 
 def test_warning_names_the_lost_host_and_not_the_replicas_that_were_stopped() -> None:
-    it = ManagedCluster({WEB: ProcessRule(start_sequence=1, single=False)})
-    it.execute_all()
+    cluster = ManagedCluster({WEB: ProcessRule(start_sequence=1, single=False)})
+    cluster.execute_all()
     for host in (LOCAL, "beta"):
-        it.ask_master("stop_process", WEB, address=host)
-        it.execute_all()
-    it.lose("gamma")
-    (warning,) = warnings(it, WEB)
+        cluster.ask_master("stop_process", WEB, address=host)
+        cluster.execute_all()
+    cluster.lose("gamma")
+    (warning,) = warnings(cluster, WEB)
     assert "its host gamma was lost" in warning

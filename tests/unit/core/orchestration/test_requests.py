@@ -16,7 +16,7 @@ from tests.support.core.stage import LOCAL, of
 
 
 @pytest.fixture
-def it() -> ManagedCluster:
+def cluster() -> ManagedCluster:
     """Return shop with db and web, in this order, both RUNNING on alpha."""
     made = ManagedCluster(ranks(db=1, web=2))
     made.execute_all()
@@ -24,60 +24,62 @@ def it() -> ManagedCluster:
     return made
 
 
-def answered(it: ManagedCluster, request: int) -> CompleteRequest:
-    response = it.response(request)
+def answered(cluster: ManagedCluster, request: int) -> CompleteRequest:
+    response = cluster.response(request)
     assert response is not None, "it still waits"
     return response
 
 
-def test_an_application_stops_in_reverse_and_stays_stopped(it: ManagedCluster) -> None:
-    request = it.ask_master("stop_application", "shop")
-    assert it.application("shop").state is ApplicationState.STOPPING
-    assert it.response(request) is None
-    assert it.execute_all() == ["stop shop:web at alpha", "stop shop:db at alpha"]
-    assert answered(it, request).fault == ""
-    assert it.application("shop").state is ApplicationState.STOPPED
-    assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
+def test_an_application_stops_in_reverse_and_stays_stopped(cluster: ManagedCluster) -> None:
+    request = cluster.ask_master("stop_application", "shop")
+    assert cluster.application("shop").state is ApplicationState.STOPPING
+    assert cluster.response(request) is None
+    assert cluster.execute_all() == ["stop shop:web at alpha", "stop shop:db at alpha"]
+    assert answered(cluster, request).fault == ""
+    assert cluster.application("shop").state is ApplicationState.STOPPED
+    assert [i.wanted for i in cluster.core.view().intents] == ["stopped", "stopped"]
 
 
-def test_start_clears_the_stopped_intents(it: ManagedCluster) -> None:
-    it.ask_master("stop_application", "shop")
-    it.execute_all()
-    request = it.ask_master("start_application", "shop")
-    assert it.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
-    assert answered(it, request).fault == ""
-    assert [i.wanted for i in it.core.view().intents] == ["started", "started"]
+def test_start_clears_the_stopped_intents(cluster: ManagedCluster) -> None:
+    cluster.ask_master("stop_application", "shop")
+    cluster.execute_all()
+    request = cluster.ask_master("start_application", "shop")
+    assert cluster.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
+    assert answered(cluster, request).fault == ""
+    assert [i.wanted for i in cluster.core.view().intents] == ["started", "started"]
 
 
-def test_application_restart_stops_in_reverse_order_and_starts_in_order(it: ManagedCluster) -> None:
-    request = it.ask_master("restart_application", "shop")
-    assert it.execute_all() == [
+def test_application_restart_stops_in_reverse_order_and_starts_in_order(
+    cluster: ManagedCluster,
+) -> None:
+    request = cluster.ask_master("restart_application", "shop")
+    assert cluster.execute_all() == [
         "stop shop:web at alpha",
         "stop shop:db at alpha",
         "start shop:db at alpha",
         "start shop:web at alpha",
     ]
-    assert answered(it, request).fault == ""
+    assert answered(cluster, request).fault == ""
 
 
-def test_request_without_wait_completes_before_it_is_executed(it: ManagedCluster) -> None:
-    request = it.ask_master("restart_process", "shop:web", wait=False)
-    assert answered(it, request).fault == ""
-    assert it.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
+def test_request_without_wait_completes_before_it_is_executed(cluster: ManagedCluster) -> None:
+    request = cluster.ask_master("restart_process", "shop:web", wait=False)
+    assert answered(cluster, request).fault == ""
+    assert cluster.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
 
 
-def test_failed_start_is_reported_to_the_waiting_caller(it: ManagedCluster) -> None:
-    it.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    request = it.ask_master("restart_process", "shop:web")
-    it.execute_all()
-    response = answered(it, request)
+def test_failed_start_is_reported_to_the_waiting_caller(cluster: ManagedCluster) -> None:
+    cluster.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    request = cluster.ask_master("restart_process", "shop:web")
+    cluster.execute_all()
+    response = answered(cluster, request)
     assert response.fault == "ABNORMAL_TERMINATION"
     assert response.text.startswith("shop:web: it does not start on alpha, beta, gamma. Hint: ")
 
 
-def test_strategy_in_the_request_overrides_the_rules(it: ManagedCluster) -> None:
-    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
-    it.core.handle(it.now, it.taps[LOCAL].heartbeat())
+def test_strategy_in_the_request_overrides_the_rules(cluster: ManagedCluster) -> None:
+    cluster.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+    cluster.core.handle(cluster.now, cluster.taps[LOCAL].heartbeat())
     rules = {n: replace(r, expected_loading=10) for n, r in ranks(db=1, web=1).items()}
     other = ManagedCluster(rules)
     other.execute_all()
@@ -100,73 +102,79 @@ REJECTIONS: list[tuple[RequestAction, str, str, str]] = [
 def test_impossible_request_is_rejected_with_a_fault(
     action: RequestAction, name: str, fault: str, text: str
 ) -> None:
-    it = ManagedCluster(ranks(db=1, web=2, tool=0))
-    it.execute_all()
+    cluster = ManagedCluster(ranks(db=1, web=2, tool=0))
+    cluster.execute_all()
     names = (name,) if name else ()
-    response = answered(it, it.ask_master(action, *names, strategy="STOP" if not name else ""))
+    response = answered(
+        cluster, cluster.ask_master(action, *names, strategy="STOP" if not name else "")
+    )
     assert response.fault == fault
     assert text in response.text
-    assert it.pending() == []
+    assert cluster.pending() == []
 
 
 def test_overlapping_start_requests_both_succeed_and_start_each_program_once() -> None:
-    it = ManagedCluster(ranks(db=1, web=2))
+    cluster = ManagedCluster(ranks(db=1, web=2))
     requests = [
-        it.ask_master("start_application", "shop"),
-        it.ask_master("start_process", "shop:web"),
+        cluster.ask_master("start_application", "shop"),
+        cluster.ask_master("start_process", "shop:web"),
     ]
-    assert it.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
-    assert [answered(it, request).fault for request in requests] == ["", ""]
+    assert cluster.execute_all() == ["start shop:db at alpha", "start shop:web at alpha"]
+    assert [answered(cluster, request).fault for request in requests] == ["", ""]
 
 
 def test_stop_request_cancels_a_start_in_progress() -> None:
-    it = ManagedCluster(ranks(db=1, web=2))
-    it.execute_first()  # db runs, and the start of web is pending
-    stop = it.ask_master("stop_application", "shop")
-    it.execute_all()
-    it.seconds(1)
-    it.execute_all()
-    assert answered(it, stop).fault == ""
-    assert it.where("shop:db") == ()
-    assert it.where("shop:web") == ()
-    it.seconds(60)
-    assert it.pending() == []
+    cluster = ManagedCluster(ranks(db=1, web=2))
+    cluster.execute_first()  # db runs, and the start of web is pending
+    stop = cluster.ask_master("stop_application", "shop")
+    cluster.execute_all()
+    cluster.seconds(1)
+    cluster.execute_all()
+    assert answered(cluster, stop).fault == ""
+    assert cluster.where("shop:db") == ()
+    assert cluster.where("shop:web") == ()
+    cluster.seconds(60)
+    assert cluster.pending() == []
 
 
 def test_lost_start_command_is_not_repeated_after_a_stop() -> None:
-    it = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
-    it.drop_commands()
-    it.ask_master("stop_application", "shop")
-    it.forget()
-    it.seconds(3)
-    assert {each.call.action for each in of(SendCall, it.outputs)} == {"stop"}
+    cluster = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
+    cluster.drop_commands()
+    cluster.ask_master("stop_application", "shop")
+    cluster.forget()
+    cluster.seconds(3)
+    assert {each.call.action for each in of(SendCall, cluster.outputs)} == {"stop"}
 
 
-def test_unschedulable_start_is_rejected_with_a_reason_for_each_host(it: ManagedCluster) -> None:
-    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+def test_unschedulable_start_is_rejected_with_a_reason_for_each_host(
+    cluster: ManagedCluster,
+) -> None:
+    cluster.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
     for name in ("alpha", "beta", "gamma"):
-        it.set_intent("drained", name)
-    response = answered(it, it.ask_master("start_process", "shop:web"))
+        cluster.set_intent("drained", name)
+    response = answered(cluster, cluster.ask_master("start_process", "shop:web"))
     assert response.fault == "FAILED"
     assert "alpha is drained; beta is drained; gamma is drained" in response.text
 
 
-def test_restart_of_a_disabled_program_is_rejected_until_it_is_enabled(it: ManagedCluster) -> None:
-    it.set_intent("disabled", "shop:web")
-    response = answered(it, it.ask_master("restart_process", "shop:web"))
+def test_restart_of_a_disabled_program_is_rejected_until_it_is_enabled(
+    cluster: ManagedCluster,
+) -> None:
+    cluster.set_intent("disabled", "shop:web")
+    response = answered(cluster, cluster.ask_master("restart_process", "shop:web"))
     assert "'supvisors enable shop:web' first" in response.text
-    it.set_intent("auto", "shop:web")
-    it.ask_master("restart_process", "shop:web")
-    assert it.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
+    cluster.set_intent("auto", "shop:web")
+    cluster.ask_master("restart_process", "shop:web")
+    assert cluster.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
 
 
 def test_without_a_quorum_restarts_are_rejected_but_stops_work() -> None:
-    it = ManagedCluster(ranks(db=1), quorum=3)
-    it.execute_all()
-    it.lose("gamma")
-    assert "no master" in answered(it, it.ask_master("restart_process", "shop:db")).text
-    it.set_intent("stopped", "shop:db")
-    assert it.execute_all() == ["stop shop:db at alpha"]
+    cluster = ManagedCluster(ranks(db=1), quorum=3)
+    cluster.execute_all()
+    cluster.lose("gamma")
+    assert "no master" in answered(cluster, cluster.ask_master("restart_process", "shop:db")).text
+    cluster.set_intent("stopped", "shop:db")
+    assert cluster.execute_all() == ["stop shop:db at alpha"]
 
 
 # --- several at a time -------------------------------------------------------------------------
@@ -174,16 +182,16 @@ def test_without_a_quorum_restarts_are_rejected_but_stops_work() -> None:
 
 def rolling() -> ManagedCluster:
     rules = {f"shop:w{n}": ProcessRule(start_sequence=1, expected_loading=40) for n in range(4)}
-    it = ManagedCluster(rules)
-    it.execute_all()
-    it.done.clear()
-    return it
+    cluster = ManagedCluster(rules)
+    cluster.execute_all()
+    cluster.done.clear()
+    return cluster
 
 
 def test_rolling_restart_proceeds_in_batches_and_keeps_each_placement() -> None:
-    it = rolling()
-    request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
-    assert it.execute_all() == [
+    cluster = rolling()
+    request = cluster.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
+    assert cluster.execute_all() == [
         "stop shop:w0 at alpha",
         "stop shop:w1 at alpha",
         "start shop:w0 at alpha",
@@ -191,82 +199,84 @@ def test_rolling_restart_proceeds_in_batches_and_keeps_each_placement() -> None:
         "stop shop:w2 at beta",
         "start shop:w2 at beta",
     ]
-    assert answered(it, request).fault == ""
+    assert answered(cluster, request).fault == ""
 
 
 def test_rolling_restart_is_rejected_while_a_restart_has_yet_to_stop_the_program(
-    it: ManagedCluster,
+    cluster: ManagedCluster,
 ) -> None:
-    restart = it.ask_master("restart_application", "shop")
-    rolling = answered(it, it.ask_master("rolling_restart", "shop:db"))
+    restart = cluster.ask_master("restart_application", "shop")
+    rolling = answered(cluster, cluster.ask_master("rolling_restart", "shop:db"))
     assert rolling.fault == "FAILED"
     assert rolling.text.startswith("shop:db is already being restarted: an operator ")
-    assert it.execute_all() == [
+    assert cluster.execute_all() == [
         "stop shop:web at alpha",
         "stop shop:db at alpha",
         "start shop:db at alpha",
         "start shop:web at alpha",
     ]
-    assert answered(it, restart).fault == ""
-    it.ask_master("rolling_restart", "shop:db")
-    assert it.execute_all() == ["stop shop:db at alpha", "start shop:db at alpha"]
+    assert answered(cluster, restart).fault == ""
+    cluster.ask_master("rolling_restart", "shop:db")
+    assert cluster.execute_all() == ["stop shop:db at alpha", "start shop:db at alpha"]
 
 
 def test_a_rolling_restart_ends_at_the_first_failure() -> None:
-    it = rolling()
-    it.answers["shop:w0"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2")
-    assert it.execute_all() == ["stop shop:w0 at alpha", "start shop:w0 at alpha"]
-    assert answered(it, request).fault == "ABNORMAL_TERMINATION"
+    cluster = rolling()
+    cluster.answers["shop:w0"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    request = cluster.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2")
+    assert cluster.execute_all() == ["stop shop:w0 at alpha", "start shop:w0 at alpha"]
+    assert answered(cluster, request).fault == "ABNORMAL_TERMINATION"
 
 
 def test_failed_stop_in_a_rolling_restart_leaves_no_other_program_down() -> None:
-    it = rolling()
-    it.refuses["shop:w0"] = "FAILED"
-    request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
-    assert it.execute_all() == [
+    cluster = rolling()
+    cluster.refuses["shop:w0"] = "FAILED"
+    request = cluster.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
+    assert cluster.execute_all() == [
         "stop shop:w0 at alpha",
         "stop shop:w1 at alpha",
         "start shop:w1 at alpha",
         "stop shop:w2 at beta",
         "start shop:w2 at beta",
     ]
-    assert set(it.run_for(25)) == {"stop shop:w0 at alpha"}
-    assert answered(it, request).fault == "ABNORMAL_TERMINATION"
+    assert set(cluster.run_for(25)) == {"stop shop:w0 at alpha"}
+    assert answered(cluster, request).fault == "ABNORMAL_TERMINATION"
 
 
 @pytest.mark.parametrize("action", ["rolling_restart", "restart_process"])
 def test_restart_continues_if_only_the_response_to_the_stop_was_lost(
     action: RequestAction,
 ) -> None:
-    it = rolling()
-    request = it.ask_master(action, "shop:w2")
-    it.execute_without_response()
-    assert it.execute_all() == ["start shop:w2 at beta"]
-    assert answered(it, request).fault == ""
+    cluster = rolling()
+    request = cluster.ask_master(action, "shop:w2")
+    cluster.execute_without_response()
+    assert cluster.execute_all() == ["start shop:w2 at beta"]
+    assert answered(cluster, request).fault == ""
 
 
 def test_lost_stop_command_is_retried_without_waiting_for_stopwaitsecs() -> None:
-    it = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))}, waits=True)
-    known = it.peers["beta"].tap.known
+    cluster = ManagedCluster(
+        {"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))}, waits=True
+    )
+    known = cluster.peers["beta"].tap.known
     info = known["shop", "db"]
     known["shop", "db"] = replace(info, timing=replace(info.timing, stopwaitsecs=600))
-    it.meet()
-    it.run_for(3)
-    request = it.ask_master("restart_application", "shop")
+    cluster.meet()
+    cluster.run_for(3)
+    request = cluster.ask_master("restart_application", "shop")
     for _ in range(11):
-        it.drop_commands()
-        it.seconds(1)
-    assert it.run_for(7)[-2:] == ["stop shop:db at beta", "start shop:db at beta"]
-    assert answered(it, request).fault == ""
+        cluster.drop_commands()
+        cluster.seconds(1)
+    assert cluster.run_for(7)[-2:] == ["stop shop:db at beta", "start shop:db at beta"]
+    assert answered(cluster, request).fault == ""
 
 
 def test_restart_resends_a_lost_stop_command() -> None:
-    it = rolling()
-    request = it.ask_master("rolling_restart", "shop:w2")
-    it.drop_commands()
-    assert it.run_for(7) == ["stop shop:w2 at beta", "start shop:w2 at beta"]
-    assert answered(it, request).fault == ""
+    cluster = rolling()
+    request = cluster.ask_master("rolling_restart", "shop:w2")
+    cluster.drop_commands()
+    assert cluster.run_for(7) == ["stop shop:w2 at beta", "start shop:w2 at beta"]
+    assert answered(cluster, request).fault == ""
 
 
 @pytest.mark.parametrize(
@@ -280,41 +290,41 @@ def test_restart_resends_a_lost_stop_command() -> None:
 def test_stopping_one_application_during_a_restart_or_drain_leaves_the_others_running(
     words: tuple[Any, ...],
 ) -> None:
-    it = ManagedCluster(
+    cluster = ManagedCluster(
         {name: ProcessRule(start_sequence=1) for name in ("office:mail", "shop:db")}
     )
-    it.execute_all()
-    restart = it.ask_master(*words, k=2)
-    stop = it.ask_master("stop_application", "shop")
-    it.run_for(10)
-    assert it.where("shop:db") == ()
-    assert it.where("office:mail") != ()
-    assert answered(it, stop).fault == ""
+    cluster.execute_all()
+    restart = cluster.ask_master(*words, k=2)
+    stop = cluster.ask_master("stop_application", "shop")
+    cluster.run_for(10)
+    assert cluster.where("shop:db") == ()
+    assert cluster.where("office:mail") != ()
+    assert answered(cluster, stop).fault == ""
     overridden = "shop:db: it was stopped (an operator stopped shop)"
-    assert answered(it, restart).text == ("" if words[0] == "drain" else overridden)
+    assert answered(cluster, restart).text == ("" if words[0] == "drain" else overridden)
 
 
 def test_drain_moves_programs_one_at_a_time() -> None:
-    it = rolling()
-    request = it.ask_master("drain", "alpha")
-    assert it.execute_all() == [
+    cluster = rolling()
+    request = cluster.ask_master("drain", "alpha")
+    assert cluster.execute_all() == [
         "stop shop:w0 at alpha",
         "start shop:w0 at gamma",
         "stop shop:w1 at alpha",
         "start shop:w1 at gamma",
     ]
-    assert answered(it, request).fault == ""
-    it.set_intent("auto", "alpha")
-    assert it.why("shop:w0").places[0] == ("alpha", "")
+    assert answered(cluster, request).fault == ""
+    cluster.set_intent("auto", "alpha")
+    assert cluster.why("shop:w0").places[0] == ("alpha", "")
 
 
-def test_drain_reports_programs_that_cannot_run_elsewhere(it: ManagedCluster) -> None:
+def test_drain_reports_programs_that_cannot_run_elsewhere(cluster: ManagedCluster) -> None:
     for name in ("beta", "gamma"):
-        it.set_intent("drained", name)
-    request = it.ask_master("drain", "alpha")
-    assert it.execute_all() == []
-    assert "shop:web: it keeps running on alpha" in answered(it, request).text
-    assert it.where("shop:web") == ("alpha",)
+        cluster.set_intent("drained", name)
+    request = cluster.ask_master("drain", "alpha")
+    assert cluster.execute_all() == []
+    assert "shop:web: it keeps running on alpha" in answered(cluster, request).text
+    assert cluster.where("shop:web") == ("alpha",)
 
 
 # --- requests that are already satisfied -------------------------------------------------------
@@ -324,45 +334,45 @@ def loaded() -> ManagedCluster:
     """Return shop with a completed init job, and db and web RUNNING."""
     rules = ranks(load=1, db=2, web=3)
     rules["shop:load"] = replace(rules["shop:load"], wait_exit=True)
-    it = ManagedCluster(rules)
-    it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
-    it.execute_all()
-    return it
+    cluster = ManagedCluster(rules)
+    cluster.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
+    cluster.execute_all()
+    return cluster
 
 
 def test_start_of_a_running_application_does_not_rerun_its_init_job() -> None:
-    it = loaded()
-    response = answered(it, it.ask_master("start_application", "shop"))
+    cluster = loaded()
+    response = answered(cluster, cluster.ask_master("start_application", "shop"))
     assert (response.fault, response.text) == ("ALREADY_STARTED", "shop is already running")
-    assert it.pending() == []
+    assert cluster.pending() == []
 
 
 def test_start_of_a_partly_running_application_starts_only_the_missing_programs() -> None:
-    it = loaded()
-    it.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
-    it.ask_master("start_application", "shop")
-    assert it.execute_all() == ["start shop:web at alpha"]
+    cluster = loaded()
+    cluster.report_states("shop:web", LOCAL, S.STOPPING, S.STOPPED)
+    cluster.ask_master("start_application", "shop")
+    assert cluster.execute_all() == ["start shop:web at alpha"]
 
 
 def test_start_reruns_an_init_job_that_failed_or_whose_application_was_stopped() -> None:
-    it = loaded()
-    it.report_states("shop:load", LOCAL, S.STARTING, S.RUNNING)
-    it.report_states("shop:load", LOCAL, S.EXITED, expected=False)
-    it.ask_master("start_application", "shop")
-    assert it.execute_all() == ["start shop:load at alpha"]
-    it.ask_master("stop_application", "shop")
-    it.execute_all()
-    it.ask_master("start_application", "shop")
-    assert it.execute_all()[0] == "start shop:load at alpha"
+    cluster = loaded()
+    cluster.report_states("shop:load", LOCAL, S.STARTING, S.RUNNING)
+    cluster.report_states("shop:load", LOCAL, S.EXITED, expected=False)
+    cluster.ask_master("start_application", "shop")
+    assert cluster.execute_all() == ["start shop:load at alpha"]
+    cluster.ask_master("stop_application", "shop")
+    cluster.execute_all()
+    cluster.ask_master("start_application", "shop")
+    assert cluster.execute_all()[0] == "start shop:load at alpha"
 
 
 def test_stop_records_an_intent_for_programs_that_are_already_down() -> None:
-    it = ManagedCluster(ranks(tool=0, web=1))
-    it.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    it.execute_all()
-    response = answered(it, it.ask_master("stop_application", "shop"))
+    cluster = ManagedCluster(ranks(tool=0, web=1))
+    cluster.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
+    cluster.execute_all()
+    response = answered(cluster, cluster.ask_master("stop_application", "shop"))
     assert response.fault == ""
-    assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
+    assert [i.wanted for i in cluster.core.view().intents] == ["stopped", "stopped"]
 
 
 def test_stop_of_a_lost_program_prevents_its_repair() -> None:
@@ -371,14 +381,14 @@ def test_stop_of_a_lost_program_prevents_its_repair() -> None:
         addresses=("beta",),
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
     )
-    it = ManagedCluster({"shop:web": rule})
-    assert it.execute_all() == ["start shop:web at beta"]
-    it.lose("beta")
-    assert answered(it, it.ask_master("stop_process", "shop:web")).fault == ""
-    assert it.why("shop:web").wanted is not None
-    it.peers["beta"].heartbeats = True
-    it.seconds(10)
-    assert it.pending() == []
+    cluster = ManagedCluster({"shop:web": rule})
+    assert cluster.execute_all() == ["start shop:web at beta"]
+    cluster.lose("beta")
+    assert answered(cluster, cluster.ask_master("stop_process", "shop:web")).fault == ""
+    assert cluster.why("shop:web").wanted is not None
+    cluster.peers["beta"].heartbeats = True
+    cluster.seconds(10)
+    assert cluster.pending() == []
 
 
 # --- many copies -------------------------------------------------------------------------------
@@ -387,13 +397,13 @@ def test_stop_of_a_lost_program_prevents_its_repair() -> None:
 def copies(managed: bool) -> ManagedCluster:
     """Return `tool:tool`, RUNNING on all three hosts."""
     rules = {"tool:tool": ProcessRule(start_sequence=1, single=False)} if managed else {}
-    it = ManagedCluster(rules, plain=() if managed else ("tool:tool",))
-    it.execute_all()
+    cluster = ManagedCluster(rules, plain=() if managed else ("tool:tool",))
+    cluster.execute_all()
     if not managed:
         for name in HOSTS:
-            it.report_states("tool:tool", name, S.STARTING, S.RUNNING)
-    assert it.where("tool:tool") == HOSTS
-    return it
+            cluster.report_states("tool:tool", name, S.STARTING, S.RUNNING)
+    assert cluster.where("tool:tool") == HOSTS
+    return cluster
 
 
 HOSTS = (LOCAL, "beta", "gamma")
@@ -401,20 +411,20 @@ HOSTS = (LOCAL, "beta", "gamma")
 
 @pytest.mark.parametrize("managed", [True, False])
 def test_a_restart_starts_each_copy_again(managed: bool) -> None:
-    it = copies(managed)
-    request = it.ask_master("restart_process", "tool:tool")
+    cluster = copies(managed)
+    request = cluster.ask_master("restart_process", "tool:tool")
     stops, starts = (
         [f"{action} tool:tool at {name}" for name in HOSTS] for action in ("stop", "start")
     )
-    assert it.execute_all() == [*stops, *starts]
-    assert answered(it, request).fault == ""
+    assert cluster.execute_all() == [*stops, *starts]
+    assert answered(cluster, request).fault == ""
 
 
 @pytest.mark.parametrize("managed", [True, False])
 def test_batch_size_of_a_rolling_restart_counts_each_copy_of_a_program(managed: bool) -> None:
-    it = copies(managed)
-    request = it.ask_master("rolling_restart", "tool:tool", k=2)
-    assert it.execute_all() == [
+    cluster = copies(managed)
+    request = cluster.ask_master("rolling_restart", "tool:tool", k=2)
+    assert cluster.execute_all() == [
         "stop tool:tool at alpha",
         "stop tool:tool at beta",
         "start tool:tool at alpha",
@@ -422,24 +432,26 @@ def test_batch_size_of_a_rolling_restart_counts_each_copy_of_a_program(managed: 
         "stop tool:tool at gamma",
         "start tool:tool at gamma",
     ]
-    assert answered(it, request).fault == ""
+    assert answered(cluster, request).fault == ""
 
 
 def test_rolling_restart_leaves_no_copy_down_when_one_copy_fails_to_stop() -> None:
-    it = copies(True)
-    it.refuses["tool:tool at alpha"] = "FAILED"
-    it.ask_master("rolling_restart", "tool:tool", k=2)
-    assert it.execute_all()[2] == "start tool:tool at beta"
-    assert it.where("tool:tool") == HOSTS
+    cluster = copies(True)
+    cluster.refuses["tool:tool at alpha"] = "FAILED"
+    cluster.ask_master("rolling_restart", "tool:tool", k=2)
+    assert cluster.execute_all()[2] == "start tool:tool at beta"
+    assert cluster.where("tool:tool") == HOSTS
 
 
 def test_application_restart_includes_running_on_demand_programs() -> None:
-    it = ManagedCluster({**ranks(web=1), "shop:tool": ProcessRule(), "shop:spare": ProcessRule()})
-    it.execute_all()
-    it.ask_master("start_process", "shop:tool")
-    it.execute_all()
-    it.ask_master("restart_application", "shop")
-    assert it.execute_all() == [
+    cluster = ManagedCluster(
+        {**ranks(web=1), "shop:tool": ProcessRule(), "shop:spare": ProcessRule()}
+    )
+    cluster.execute_all()
+    cluster.ask_master("start_process", "shop:tool")
+    cluster.execute_all()
+    cluster.ask_master("restart_application", "shop")
+    assert cluster.execute_all() == [
         "stop shop:web at alpha",
         "stop shop:tool at alpha",
         "start shop:web at alpha",
@@ -448,11 +460,11 @@ def test_application_restart_includes_running_on_demand_programs() -> None:
 
 
 def test_drain_also_moves_a_program_whose_start_is_still_pending() -> None:
-    it = ManagedCluster(ranks(web=1))
-    assert it.pending() == ["start shop:web at alpha"]
-    request = it.ask_master("drain", "alpha")
-    it.run_for(2)
-    assert (answered(it, request).fault, it.where("shop:web")) == ("", ("beta",))
+    cluster = ManagedCluster(ranks(web=1))
+    assert cluster.pending() == ["start shop:web at alpha"]
+    request = cluster.ask_master("drain", "alpha")
+    cluster.run_for(2)
+    assert (answered(cluster, request).fault, cluster.where("shop:web")) == ("", ("beta",))
 
 
 @pytest.mark.parametrize(
@@ -464,18 +476,18 @@ def test_drain_also_moves_a_program_whose_start_is_still_pending() -> None:
     ],
 )
 def test_restart_fails_if_a_later_stop_overrides_it(
-    it: ManagedCluster, action: RequestAction, name: str
+    cluster: ManagedCluster, action: RequestAction, name: str
 ) -> None:
     """Regression test: the master received a stop 20 ms after the restart had begun."""
-    request = it.ask_master(action, name)
-    it.set_intent("stopped", "shop:db")
-    it.run_for(2)
-    assert it.where("shop:db") == ()
-    assert "shop:db: it was stopped (an operator stopped shop" in str(it.response(request))
+    request = cluster.ask_master(action, name)
+    cluster.set_intent("stopped", "shop:db")
+    cluster.run_for(2)
+    assert cluster.where("shop:db") == ()
+    assert "shop:db: it was stopped (an operator stopped shop" in str(cluster.response(request))
 
 
 def test_start_on_a_forbidden_host_does_not_suggest_a_move_there() -> None:
-    it = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
-    it.execute_all()
-    response = answered(it, it.ask_master("start_process", "shop:db", address="gamma"))
+    cluster = ManagedCluster({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
+    cluster.execute_all()
+    response = answered(cluster, cluster.ask_master("start_process", "shop:db", address="gamma"))
     assert "cannot run on gamma" in response.text

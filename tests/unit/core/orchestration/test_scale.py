@@ -29,45 +29,45 @@ RULE = ProcessRule(
 )
 
 
-def install(it: ManagedCluster, host: str, numprocs: int, first: int = 0) -> None:
+def install(cluster: ManagedCluster, host: str, numprocs: int, first: int = 0) -> None:
     infos = [
         ProcessInfo("shop", name.removeprefix("shop:"), S.STOPPED, index=index, program="w")
         for index, name in enumerate(NAMES[first : first + numprocs])
     ]
-    it.deliver(host, it.taps[host].add("shop", infos))
+    cluster.deliver(host, cluster.taps[host].add("shop", infos))
 
 
 def shop(rule: ProcessRule = RULE, formula: str = "") -> ManagedCluster:
     """Return a cluster in which beta and gamma have four workers, scaled to two."""
     rules = dict.fromkeys(NAMES, rule) | {"front:web": ProcessRule(requires=("shop",))}
     applications = {"shop": ApplicationRule(1, operational_status=formula)}
-    it = ManagedCluster(rules, applications, only=dict.fromkeys(NAMES, ()))
-    install(it, "beta", 4)
-    install(it, "gamma", 4)
-    it.run_for(1)
-    scale(it, 2)
-    return it
+    cluster = ManagedCluster(rules, applications, only=dict.fromkeys(NAMES, ()))
+    install(cluster, "beta", 4)
+    install(cluster, "gamma", 4)
+    cluster.run_for(1)
+    scale(cluster, 2)
+    return cluster
 
 
-def scale(it: ManagedCluster, count: int) -> list[str]:
-    return succeed(it, "scale", "shop:w", count=count)
+def scale(cluster: ManagedCluster, count: int) -> list[str]:
+    return succeed(cluster, "scale", "shop:w", count=count)
 
 
-def running(it: ManagedCluster) -> list[str]:
-    return [name for name in NAMES if it.core.why(name) and it.where(name)]
+def running(cluster: ManagedCluster) -> list[str]:
+    return [name for name in NAMES if cluster.core.why(name) and cluster.where(name)]
 
 
 @pytest.mark.parametrize("formula", ["", "all('w.*')"])
 @pytest.mark.parametrize("single", [True, False])
 def test_scaling_never_publishes_a_failure(single: bool, formula: str) -> None:
-    it = shop(replace(RULE, single=single), formula)
-    it.outputs.clear()
+    cluster = shop(replace(RULE, single=single), formula)
+    cluster.outputs.clear()
     # The formula is rightly false until the first worker runs.
     for count in (4, 1, 3, 0) if formula else (4, 1, 3, 0, 2):
-        scale(it, count)
-        assert running(it) == NAMES[:count]
-        assert assess_health(it.core.view()).cluster is HealthLevel.HEALTHY
-    bodies = [each.body for each in it.outputs if isinstance(each, Publish)]
+        scale(cluster, count)
+        assert running(cluster) == NAMES[:count]
+        assert assess_health(cluster.core.view()).cluster is HealthLevel.HEALTHY
+    bodies = [each.body for each in cluster.outputs if isinstance(each, Publish)]
     statuses = [each for each in bodies if isinstance(each, ApplicationStatus)]
     assert statuses
     assert not any(each.major_failure or each.minor_failure for each in statuses)
@@ -86,46 +86,46 @@ def test_scaling_never_publishes_a_failure(single: bool, formula: str) -> None:
 def test_a_count_given_while_stopped_applies_to_the_next_start(
     action: RequestAction, names: list[str]
 ) -> None:
-    it = shop()
-    succeed(it, "stop_application", "shop")
-    assert scale(it, 3) == []
-    succeed(it, action, *names)
-    assert running(it) == NAMES[:3]
-    assert scale(it, 4) == ["start shop:w11 at beta"]
+    cluster = shop()
+    succeed(cluster, "stop_application", "shop")
+    assert scale(cluster, 3) == []
+    succeed(cluster, action, *names)
+    assert running(cluster) == NAMES[:3]
+    assert scale(cluster, 4) == ["start shop:w11 at beta"]
 
 
 def test_scale_and_disable_are_independent() -> None:
-    it = shop()
-    succeed(it, "disable", *NAMES[2:4])
-    assert scale(it, 3) == []
-    assert succeed(it, "enable", *NAMES[2:4]) == ["start shop:w10 at beta"]
+    cluster = shop()
+    succeed(cluster, "disable", *NAMES[2:4])
+    assert scale(cluster, 3) == []
+    assert succeed(cluster, "enable", *NAMES[2:4]) == ["start shop:w10 at beta"]
 
 
 def test_the_count_survives_a_failover_and_blocks_no_dependent() -> None:
-    it = shop()
-    it.lose("beta")
-    assert it.run_for(2) == ["start shop:w8 at gamma", "start shop:w9 at gamma"]
-    assert succeed(it, "start_process", "front:web") == ["start front:web at alpha"]
+    cluster = shop()
+    cluster.lose("beta")
+    assert cluster.run_for(2) == ["start shop:w8 at gamma", "start shop:w9 at gamma"]
+    assert succeed(cluster, "start_process", "front:web") == ["start front:web at alpha"]
 
 
 def test_the_count_applies_to_processes_that_one_host_adds_later() -> None:
-    it = shop()
-    install(it, "alpha", 6)
-    assert it.run_for(2) == []
-    scale(it, 5)
-    assert running(it) == NAMES[:5]
+    cluster = shop()
+    install(cluster, "alpha", 6)
+    assert cluster.run_for(2) == []
+    scale(cluster, 5)
+    assert running(cluster) == NAMES[:5]
 
 
 def test_the_count_follows_a_change_of_numprocs_start() -> None:
-    it = shop()
+    cluster = shop()
     for first in (1, 0):
-        succeed(it, "stop_application", "shop")
+        succeed(cluster, "stop_application", "shop")
         for host in ("beta", "gamma"):
-            it.deliver(host, it.taps[host].remove("shop"))
-            install(it, host, 4, first)
-            it.run_for(1)
-        succeed(it, "start_application", "shop")
-        assert running(it) == NAMES[first : first + 2]
+            cluster.deliver(host, cluster.taps[host].remove("shop"))
+            install(cluster, host, 4, first)
+            cluster.run_for(1)
+        succeed(cluster, "start_application", "shop")
+        assert running(cluster) == NAMES[first : first + 2]
 
 
 def test_a_backup_restores_the_count_unless_it_was_changed_since() -> None:
@@ -133,17 +133,17 @@ def test_a_backup_restores_the_count_unless_it_was_changed_since() -> None:
     lost.seconds(5)
     scale(lost, 1)
     desired = lost.core.backups.make().desired
-    it = shop()
-    restore(it, desired=desired)
-    it.run_for(1)
-    assert running(it) == NAMES[:1]
-    scale(it, 3)
-    restore(it, desired=desired)
-    it.run_for(1)
-    assert running(it) == NAMES[:3]
+    cluster = shop()
+    restore(cluster, desired=desired)
+    cluster.run_for(1)
+    assert running(cluster) == NAMES[:1]
+    scale(cluster, 3)
+    restore(cluster, desired=desired)
+    cluster.run_for(1)
+    assert running(cluster) == NAMES[:3]
 
 
 def test_a_program_that_loses_its_rules_is_no_longer_limited() -> None:
-    it = shop()
-    it.apply_rules(FixedRules({}, {}))
-    assert succeed(it, "start_process", NAMES[3]) == ["start shop:w11 at beta"]
+    cluster = shop()
+    cluster.apply_rules(FixedRules({}, {}))
+    assert succeed(cluster, "start_process", NAMES[3]) == ["start shop:w11 at beta"]

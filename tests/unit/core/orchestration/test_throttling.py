@@ -16,27 +16,27 @@ def make_cluster(host_count: int, rule: ProcessRule) -> tuple[ManagedCluster, li
     """Return a cluster where shop runs and the 200 programs of big are spread over hosts."""
     big = {f"big:p{number:03}": [PEERS[number % host_count]] for number in range(200)}
     rules = dict.fromkeys(big, rule) | {f"shop:w{n}": ProcessRule(start_sequence=1) for n in (1, 2)}
-    it = ManagedCluster(rules, {"big": ApplicationRule(0)}, peers=PEERS, only=big)
-    it.execute_all()
-    return it, list(big)
+    cluster = ManagedCluster(rules, {"big": ApplicationRule(0)}, peers=PEERS, only=big)
+    cluster.execute_all()
+    return cluster, list(big)
 
 
 def test_pending_commands_are_limited_and_every_process_is_started() -> None:
-    it, big = make_cluster(len(PEERS), ProcessRule(start_sequence=1))
-    it.ask_master("start_application", "big")
-    assert len(it.pending()) == PENDING_MAX
-    assert [order.split()[1] for order in it.execute_all()] == big
-    assert it.core.view().plans == ()
+    cluster, big = make_cluster(len(PEERS), ProcessRule(start_sequence=1))
+    cluster.ask_master("start_application", "big")
+    assert len(cluster.pending()) == PENDING_MAX
+    assert [order.split()[1] for order in cluster.execute_all()] == big
+    assert cluster.core.view().plans == ()
 
 
 @pytest.mark.parametrize("host_count", [1, PENDING_MAX // LOAD_PER_ADDRESS + 1])
 def test_unresponsive_hosts_do_not_delay_stops_on_other_hosts(host_count: int) -> None:
-    it, big = make_cluster(host_count, ProcessRule(start_sequence=1))
-    it.mute.update(big)
-    it.ask_master("start_application", "big")
-    it.run_for(1)
-    it.ask_master("stop_application", "shop")
-    assert it.execute_all() == ["stop shop:w1 at alpha", "stop shop:w2 at alpha"]
+    cluster, big = make_cluster(host_count, ProcessRule(start_sequence=1))
+    cluster.mute.update(big)
+    cluster.ask_master("start_application", "big")
+    cluster.run_for(1)
+    cluster.ask_master("stop_application", "shop")
+    assert cluster.execute_all() == ["stop shop:w1 at alpha", "stop shop:w2 at alpha"]
 
 
 @pytest.mark.parametrize("host_count", [1, len(PEERS)])
@@ -50,9 +50,11 @@ def test_failovers_do_not_wait_behind_a_mass_start(host_count: int) -> None:
     )
     services = [f"app{number}:web" for number in range(3 * PENDING_RESERVE)]
     rules = dict.fromkeys(big, ProcessRule(start_sequence=1)) | dict.fromkeys(services, service)
-    it = ManagedCluster(rules, {"big": ApplicationRule(0)}, peers=(*PEERS, "doomed"), only=big)
-    it.execute_all()
-    it.mute.update(big)
-    it.ask_master("start_application", "big")
-    it.lose("doomed")
-    assert sorted(it.execute_all()) == sorted(f"start {name} at {PEERS[0]}" for name in services)
+    cluster = ManagedCluster(rules, {"big": ApplicationRule(0)}, peers=(*PEERS, "doomed"), only=big)
+    cluster.execute_all()
+    cluster.mute.update(big)
+    cluster.ask_master("start_application", "big")
+    cluster.lose("doomed")
+    assert sorted(cluster.execute_all()) == sorted(
+        f"start {name} at {PEERS[0]}" for name in services
+    )

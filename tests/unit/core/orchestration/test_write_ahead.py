@@ -25,34 +25,34 @@ RULE = ProcessRule(
 
 def stalled(rule: ProcessRule = RULE) -> ManagedCluster:
     """Return a master whose peers have stopped acknowledging its batches."""
-    it = ManagedCluster({WEB: rule})
-    it.execute_all()
-    it.forget()
-    for peer in it.peers.values():
+    cluster = ManagedCluster({WEB: rule})
+    cluster.execute_all()
+    cluster.forget()
+    for peer in cluster.peers.values():
         peer.saves = False
-    return it
+    return cluster
 
 
-def acknowledge(it: ManagedCluster) -> None:
+def acknowledge(cluster: ManagedCluster) -> None:
     """Let gamma acknowledge the batch in flight, and all later ones."""
-    it.peers["gamma"].saves = True
-    it.handle_input(TableMessageReceived("gamma", acknowledgements(it.outputs)[-1]))
+    cluster.peers["gamma"].saves = True
+    cluster.handle_input(TableMessageReceived("gamma", acknowledgements(cluster.outputs)[-1]))
 
 
-def duplicate(it: ManagedCluster) -> None:
-    it.report_states(WEB, "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
-    it.ask_master("conciliate", strategy="INFANTICIDE")
+def duplicate(cluster: ManagedCluster) -> None:
+    cluster.report_states(WEB, "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    cluster.ask_master("conciliate", strategy="INFANTICIDE")
 
 
 EVENTS: dict[str, tuple[Callable[[ManagedCluster], object], str]] = {
     "crash": (
-        lambda it: it.report_states(WEB, "beta", S.EXITED, expected=False),
+        lambda cluster: cluster.report_states(WEB, "beta", S.EXITED, expected=False),
         f"start {WEB} at beta",
     ),
-    "loss": (lambda it: it.lose("beta"), f"start {WEB} at gamma"),
-    "restart": (lambda it: it.ask_master("restart_process", WEB), f"stop {WEB} at beta"),
-    "stop": (lambda it: it.ask_master("stop_application", "shop"), f"stop {WEB} at beta"),
-    "drain": (lambda it: it.ask_master("drain", "beta"), f"stop {WEB} at beta"),
+    "loss": (lambda cluster: cluster.lose("beta"), f"start {WEB} at gamma"),
+    "restart": (lambda cluster: cluster.ask_master("restart_process", WEB), f"stop {WEB} at beta"),
+    "stop": (lambda cluster: cluster.ask_master("stop_application", "shop"), f"stop {WEB} at beta"),
+    "drain": (lambda cluster: cluster.ask_master("drain", "beta"), f"stop {WEB} at beta"),
     "conflict": (duplicate, f"stop {WEB} at gamma"),
 }
 
@@ -60,22 +60,22 @@ EVENTS: dict[str, tuple[Callable[[ManagedCluster], object], str]] = {
 @pytest.mark.parametrize("name", EVENTS)
 def test_master_sends_a_command_only_after_its_decision_is_committed(name: str) -> None:
     happen, command = EVENTS[name]
-    it = stalled()
-    happen(it)
-    it.seconds(2)
-    assert it.pending() == []
-    acknowledge(it)
-    assert it.pending() == [command]
+    cluster = stalled()
+    happen(cluster)
+    cluster.seconds(2)
+    assert cluster.pending() == []
+    acknowledge(cluster)
+    assert cluster.pending() == [command]
 
 
 def test_uncommitted_start_is_dropped_when_another_host_becomes_master() -> None:
-    it = stalled(replace(RULE, start_sequence=0))
-    it.ask_master("start_process", WEB)
-    it.elect("beta", 5)
-    it.seconds(1)
-    assert it.core.view().master == "beta"
-    acknowledge(it)
-    assert [each for each in it.run_for(3) if WEB in each] == []
+    cluster = stalled(replace(RULE, start_sequence=0))
+    cluster.ask_master("start_process", WEB)
+    cluster.elect("beta", 5)
+    cluster.seconds(1)
+    assert cluster.core.view().master == "beta"
+    acknowledge(cluster)
+    assert [each for each in cluster.run_for(3) if WEB in each] == []
 
 
 def with_expired_lease() -> ManagedCluster:
@@ -83,31 +83,33 @@ def with_expired_lease() -> ManagedCluster:
 
     It has not renewed beta's lease for a long time, like a master that was paused and replaced.
     """
-    it = ManagedCluster({WEB: replace(RULE, start_sequence=0, self_fence=16)})
-    it.taps["beta"].runs.renew(it.now)
-    it.ask_master("start_process", WEB)
-    assert f"start {WEB} at beta" in it.run_for(2)
-    it.seconds(40)  # no voter confirms the master's term
-    it.forget()
-    it.peers["beta"].saves = it.peers["gamma"].saves = it.peers["beta"].heartbeats = False
-    it.seconds(3)
-    assignment = it.core.table.get(slot_key(WEB))
+    cluster = ManagedCluster({WEB: replace(RULE, start_sequence=0, self_fence=16)})
+    cluster.taps["beta"].runs.renew(cluster.now)
+    cluster.ask_master("start_process", WEB)
+    assert f"start {WEB} at beta" in cluster.run_for(2)
+    cluster.seconds(40)  # no voter confirms the master's term
+    cluster.forget()
+    cluster.peers["beta"].saves = cluster.peers["gamma"].saves = cluster.peers[
+        "beta"
+    ].heartbeats = False
+    cluster.seconds(3)
+    assignment = cluster.core.table.get(slot_key(WEB))
     assert isinstance(assignment, Assignment)
     assert any(run.is_presumed for run in (assignment.run, *assignment.others))
-    return it
+    return cluster
 
 
 def test_run_is_shown_as_fenced_once_that_is_committed() -> None:
-    it = with_expired_lease()
-    assert it.status(WEB).state is S.RUNNING
-    acknowledge(it)
-    assert it.status(WEB).state is S.FATAL
+    cluster = with_expired_lease()
+    assert cluster.status(WEB).state is S.RUNNING
+    acknowledge(cluster)
+    assert cluster.status(WEB).state is S.FATAL
 
 
 def test_former_master_does_not_show_a_running_program_as_fenced() -> None:
-    it = with_expired_lease()
-    it.peers["beta"].heartbeats = True
-    it.elect("gamma", 5)
-    it.seconds(5)
-    assert it.core.view().master == "gamma"
-    assert (it.status(WEB).state, it.where(WEB)) == (S.RUNNING, ("beta",))
+    cluster = with_expired_lease()
+    cluster.peers["beta"].heartbeats = True
+    cluster.elect("gamma", 5)
+    cluster.seconds(5)
+    assert cluster.core.view().master == "gamma"
+    assert (cluster.status(WEB).state, cluster.where(WEB)) == (S.RUNNING, ("beta",))

@@ -8,8 +8,8 @@ from typing import Any
 from supvisors.system.log import LEVELS, Log, line
 
 
-class RecordingLog(Log):
-    """A log that keeps its lines."""
+class WarningLog(Log):
+    """A log that keeps its lines, all of which must be warnings."""
 
     def __init__(self) -> None:
         super().__init__()
