@@ -72,18 +72,19 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark the integration tests as slow, and run the files with slow tests first.
 
-    Files are handed to workers one by one, so a long file at the end would run alone. Those that
-    need the Java or C++ client come late among the slow files, when the clients have been built.
+    Files are handed to workers one by one, so a long file at the end would run alone. Of the slow
+    files, those of the stress and unit tests come first. Those in `tests/integration/clients/`
+    come last, when their programs have been built.
     """
     for item in items:
         if item.path.is_relative_to(INTEGRATION):
             item.add_marker(pytest.mark.slow)
     long = {item.path for item in items if item.get_closest_marker("slow")}
-    compiled = {
-        item.path
-        for item in items
-        for marker in item.iter_markers("needs")
-        if {"java", "cpp"} & set(marker.args)
-    }
-    items.sort(key=lambda item: (item.path not in long, item.path in compiled))
+    items.sort(
+        key=lambda item: (
+            item.path not in long,
+            item.path.is_relative_to(INTEGRATION),
+            item.path.parent.name == "clients",
+        )
+    )
     gc.freeze()  # else every collection walks through thousands of tests
