@@ -221,8 +221,7 @@ class DoneFrame(msgspec.Struct, tag="done"):
 class WarningsFrame(msgspec.Struct, tag="warnings"):
     """The plugin's current warnings, which replace the previous ones."""
 
-    #: A plugin of version 1.0, which runs until its supervisord restarts, sends only texts.
-    warnings: tuple[Notice | str, ...]
+    warnings: tuple[Notice, ...]
 
 
 class ReopenLogFrame(msgspec.Struct, tag="reopen_log"):

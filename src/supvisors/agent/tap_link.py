@@ -311,10 +311,7 @@ class TapLink:
             if self._handle is not None and self._next_call is None:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
-            self.warnings = tuple(
-                Notice("plugin", each) if isinstance(each, str) else each
-                for each in command.warnings
-            )
+            self.warnings = command.warnings
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
         elif isinstance(command, TriggerFrame):

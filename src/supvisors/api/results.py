@@ -300,7 +300,7 @@ class HistoryEntryBody(TypedDict):
     """One history entry about a host, an election, a plan, a conflict, a command or a crash.
 
     `failure` is true if the entry reports a failure, such as a lost host or a conflict.
-    `code` names the event, such as `host_lost`. It is empty if version 1.0 wrote the entry.
+    `code` names the event, such as `host_lost`.
     An entry of the kind `crash` stands for `count` crashes on the host `address`, from `first_ms`
     to `date_ms`. A further crash replaces it with an entry that has the same `first_ms`.
     """

@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 import supvisors as package
-from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, REMOVED, import_command
+from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, import_command
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote.names import rejoin_colons
 from supvisors.cli.show.output import prepare
@@ -31,17 +31,9 @@ _CONF_HELP: Final = "Path of supervisord.conf."
 _URL_KEY: Final = "supvisors.serverurl"
 
 
-class _Group(TyperGroup):
-    """A command with subcommands, which names the replacement of a removed subcommand."""
-
-    def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
-        name = f"{ctx.info_name} {args[0]}" if ctx.parent else args[0]
-        if name in REMOVED and not ctx.resilient_parsing:
-            ctx.fail(f"'supvisors {name}' was removed. Hint: use 'supvisors {REMOVED[name]}'")
-        return super().resolve_command(ctx, args)
 
 
-class _MainGroup(_Group):
+class _MainGroup(TyperGroup):
     """The top-level command group, which imports a command only when it is run.
 
     The help and shell completion use stubs that have only a name and a help line.
@@ -78,7 +70,6 @@ def load_command(name: str) -> Any:
         command = typer.Typer(add_completion=False, rich_markup_mode=None)
         # A negative count is an argument, so that its error can give the valid range.
         command.command(context_settings={"ignore_unknown_options": name == "scale"})(function)
-    command.info.cls = _Group
     parser = typer.main.get_command(command)
     _accept_conf_before_subcommands(parser)
     _accept_url(parser)

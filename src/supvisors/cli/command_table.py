@@ -67,20 +67,6 @@ GROUPS: Final = {
 COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.items()}
 #: Other names that are accepted for a command. They have no line of their own in the help.
 ALIASES: Final = {"logs": "tail"}
-#: The commands and subcommands that no longer exist, and the replacement of each.
-REMOVED: Final = {
-    "page": "ui",
-    "record": "debug record",
-    "replay": "debug replay",
-    "loglevel": "debug loglevel",
-    "cluster reread": "cluster update --dry-run",
-    "facts": "why",
-    "plans": "status --plans",
-    "conflicts": "status --conflicts",
-    "availability": "status --availability",
-    "site": "cluster",
-    "rules reload": "rules apply",
-}
 
 #: A function that returns its exit status (None for success), or a `Typer` with subcommands.
 Command = Callable[..., int | None] | typer.Typer

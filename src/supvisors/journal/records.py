@@ -57,7 +57,7 @@ class HistoryEntry(NamedTuple):
         what, why: a description and its cause. The cause may be empty. For the kind `process`,
             `what` is the name of the state that is assumed for the process.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
-        code: what happened, such as `host_lost`; '' for an entry that version 1.0 wrote.
+        code: what happened, such as `host_lost`.
         address, crashes, first_ms: for the kind `crash`, the host, the number of crashes and the
             time of the first one. The other fields describe the latest one.
     """

@@ -6,7 +6,6 @@ Each spawn gets a new socket, so a descendant of an earlier process cannot speak
 from __future__ import annotations
 
 import contextlib
-import inspect
 import os
 import re
 import secrets
@@ -79,11 +78,6 @@ class Notifications:
                 self.invalid = name
 
 
-def _with_parameter(callback: Callable[..., None]) -> Callable[[bool], None]:
-    """Adapt the readiness callback of a plugin of version 1.0, which has no parameter."""
-    if inspect.signature(callback).parameters:
-        return callback
-    return lambda is_ready: callback() if is_ready else None
 
 
 class NotifySocket:
@@ -108,7 +102,7 @@ class NotifySocket:
         self._has_news = False
         self._guard = guard
         self._clock_s = clock_s
-        self._on_readiness = _with_parameter(on_readiness)
+        self._on_readiness = on_readiness
         self._on_news = on_news
         self._path = ""
         self._sock: socket.socket | None = None
@@ -164,17 +158,6 @@ class NotifySocket:
         with contextlib.suppress(OSError):
             os.unlink(self._path)
         self._path = ""
-
-    # A running plugin of version 1.0 imports this module on first use, which may be after an
-    # upgrade. It needs the following members.
-
-    watchdog_s = property(lambda self: int(self.received.watchdog_s))
-    pinged_s = property(lambda self: self.received.pinged_s)
-    is_ready = property(lambda self: self.received.is_ready)
-    is_triggered = property(lambda self: self.received.is_triggered)
-
-    def is_reachable(self) -> bool:
-        return bool(self.describe()["notify"] == "open")
 
     # supervisord's loop calls the following methods.
 

@@ -139,7 +139,7 @@ def has_valid_ip(machine: Machine) -> bool:
 
 
 def _repaired(record: TableRecord) -> TableRecord:
-    """Return a record without a machine whose IP address is invalid, as version 1.0 could store.
+    """Return a record without a machine whose IP address is invalid, which a peer could send.
 
     Rejecting the record instead would discard the whole table, on every director.
     """

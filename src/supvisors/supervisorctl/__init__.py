@@ -19,7 +19,6 @@ from supervisor.supervisorctl import (
 from supervisor.xmlrpc import Faults
 
 from supvisors.base.plain_text import printable_lines
-from supvisors.base.removed import removal_message
 from supvisors.supervisorctl.arguments import UsageError, read, usage
 from supvisors.supervisorctl.commands import COMMANDS, Command
 from supvisors.supervisorctl.rendering import Lines, tree
@@ -35,9 +34,6 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
         if not arg or hasattr(self, f"help_{arg}"):
             super().do_help(arg)
 
-    def do_sboard(self, _arg: str) -> None:
-        self._print(f"Error: {removal_message('supervisorctl command', 'sboard')}")
-        self.ctl.exitstatus = LSBInitExitStatuses.UNIMPLEMENTED_FEATURE
 
     def _print(self, text: str) -> None:
         """Print untrusted text, with terminal control characters replaced."""

@@ -27,7 +27,6 @@ from supvisors.agent.handlers.context import (
     Verified,
 )
 from supvisors.api.table import API_VERSION, SPECS, XMLRPC_TYPES
-from supvisors.base.removed import removal_message
 
 __all__ = [
     "API_VERSION",
@@ -55,7 +54,7 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
         CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.
     """
     if name not in SPECS:
-        raise CommandRejectedError("UNKNOWN_METHOD", removal_message("command", name) or name)
+        raise CommandRejectedError("UNKNOWN_METHOD", name)
     expected = [each.kinds for each in SPECS[name].parameters]
     fits = len(params) == len(expected) and all(
         type(param) in kinds for param, kinds in zip(params, expected, strict=True)

@@ -9,7 +9,6 @@ from supervisor.xmlrpc import Faults
 
 from supvisors.api.roles import Role
 from supvisors.api.table import SPECS, XMLRPC_TYPES, CommandSpec
-from supvisors.base.removed import removal_message
 from supvisors.plugin.rpc.access import RpcAccess
 from supvisors.plugin.rpc.callers import cross_site_problem
 from supvisors.plugin.rpc.forwarding import PendingCalls
@@ -29,11 +28,6 @@ class SupvisorsRPCInterface:
         self._calls = calls
         self._access = access
 
-    def __getattr__(self, name: str) -> object:
-        """Reject a removed method with a fault that names its replacement."""
-        if message := removal_message("command", name):
-            raise fault(Faults.UNKNOWN_METHOD, message)
-        raise AttributeError(name)
 
     def _forward(self, spec: CommandSpec, given: tuple[object, ...]) -> Callable[[], object]:
         """Return Supervisor's deferred response for a call, or raise `RPCError`."""

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from supvisors.base.removed import removal_message
 from supvisors.domain.model import (
     AddressState,
     AlarmState,
@@ -139,7 +138,7 @@ def check_known(what: str, given: Collection[str], known: Collection[str]) -> No
     for word in given:
         if word not in known:
             unknown = f"unknown {what} '{word}'. Hint: use one of: {', '.join(known)}"
-            raise HttpError("BAD_REQUEST", removal_message(what, word) or unknown)
+            raise HttpError("BAD_REQUEST", unknown)
 
 
 def single(query: Query, key: str) -> str:

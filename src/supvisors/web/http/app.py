@@ -21,7 +21,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from supvisors.api.control_socket import as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import PREFIX
-from supvisors.base.removed import removal_message
 from supvisors.config.http import HttpSettings
 from supvisors.system.log import Log
 from supvisors.web.http.access import AccessControl, HttpCaller
@@ -161,8 +160,6 @@ def _bearer(request: Request) -> str | None:
 
 
 async def _not_found(scope: Scope, _receive: Receive, _send: Send) -> None:
-    if message := removal_message("route", scope["path"]):
-        raise HttpError("NOT_FOUND", message)
     fix = (
         f"{PREFIX}/openapi.json lists the routes, and a reverse proxy must remove its sub-path "
         "from requests"

@@ -102,7 +102,6 @@ struct Missed {
 };
 
 using StreamItem = std::variant<Joined, Change, Vanished, Gap, Missed, Lost, Stale, Current>;
-using Happening [[deprecated("use StreamItem")]] = StreamItem;
 
 struct Subscribe {
     std::string topic;
