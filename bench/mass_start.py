@@ -113,7 +113,7 @@ def measure(size: int, programs: str) -> dict[str, float]:
     times_s["what-if lose"] = cluster.command_s("plan_loss", cluster.names[3])
     if programs == "same":
         times_s["what-if restart --rolling"] = cluster.command_s(
-            "plan_rolling_restart", "app0:p0", 1
+            "plan_restart", "app0:p0", "", "", "", 1
         )
     elif programs == "own":
         times_s["what-if stop --all"] = cluster.command_s("plan_stop_all")

@@ -15,7 +15,7 @@ from supvisors.api import results
 from supvisors.api.roles import Role
 
 #: The API version. The major number increases when a command is changed or removed.
-API_VERSION: Final = "2.0"
+API_VERSION: Final = "3.0"
 PREFIX: Final = "/api/v1"
 #: Maximum number of bytes that one call reads from a log.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
@@ -170,7 +170,7 @@ _ROLLING = Parameter("rolling", int, "Restart this many processes at a time; 0 m
 _START = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _HERE)
 _STOP = (_EITHER, _ONLY_ON)
 _RESTART = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _ROLLING)
-_ACTION = Parameter("action", str, "`start`, `stop`, `restart`, `move` or `keep`.")
+_ACTION = Parameter("action", str, "`move` or `keep`.")
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
 _OFFSET = Parameter(
@@ -187,7 +187,6 @@ _FILE = Parameter(
     "",
 )
 _SECONDS = Parameter("seconds", int, "How many seconds of history to return.")
-_AT_A_TIME = Parameter("at_a_time", int, "How many processes to restart in each batch.", 1)
 _HOST = Parameter(
     "host", str, "The DNS name or IP address of the host; may be empty for a removed host."
 )
@@ -420,15 +419,8 @@ _ROWS: Final = (
                 "Stop processes wherever they run.", (_PROCESSES, _WAIT), is_stop=True),
     CommandSpec("restart_process", _OPERATE, "POST /processes/{namespec}/restart",
                 "Stop processes, then start them.", (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
-    CommandSpec("rolling_restart", _OPERATE, "POST /processes/{namespec}/rolling-restart",
-                "Restart processes in batches, stopping at the first failure.",
-                (_PROCESSES, _AT_A_TIME, _WAIT)),
     CommandSpec("start_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/start",
                 "Start processes on one host.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
-    CommandSpec("stop_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/stop",
-                "Stop processes on one host only.", (_PROCESSES, _TARGET, _WAIT), is_stop=True),
-    CommandSpec("restart_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/restart",
-                "Restart processes on one host only.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
     CommandSpec("move_process", _OPERATE, "POST /processes/{namespec}/move",
                 "Stop single-instance processes, then start them on the given host.",
                 (_PROCESSES, _TARGET, _WAIT)),
@@ -464,11 +456,8 @@ _ROWS: Final = (
     CommandSpec("plan_restart", _WATCH, "GET /plans/restart/{name}",
                 "Preview the steps of a restart, without changing anything.",
                 _RESTART, results.DryRunBody),
-    CommandSpec("plan_rolling_restart", _WATCH, "GET /plans/rolling-restart/{namespec}",
-                "Preview the steps of a rolling restart, without changing anything.",
-                (_PROCESSES, _AT_A_TIME), results.DryRunBody),
     CommandSpec("plan_on_host", _WATCH, "GET /plans/on-host/{namespec}",
-                "Preview the steps of a command that names a host, without changing anything.",
+                "Preview the steps of `move_process` or `keep_copy`, without changing anything.",
                 (_PROCESSES, _ACTION, _TARGET), results.DryRunBody),
     CommandSpec("plan_conciliate", _WATCH, "GET /plans/conciliate",
                 "Preview how conflicts would be resolved, without changing anything.",

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from supvisors.base.plain_text import in_xml
 
 
 class UsageError(Exception):
@@ -21,7 +20,7 @@ class Flag:
     """An option that begins with `--`.
 
     Attributes:
-        usage: its syntax, such as `--port=NUMBER`.
+        usage: its syntax, such as `--bytes=NUMBER`.
         value: its default.
         read: converts the text after `=`; None for a switch, which inverts the default.
     """
@@ -35,47 +34,20 @@ def _strategy(text: str) -> str | int:
     return int(text) if text.isdigit() else text
 
 
-def _content(path: str) -> str:
-    try:
-        with open(path, encoding="utf-8") as file:
-            text = file.read()
-    except (OSError, ValueError) as error:
-        raise UsageError(f"cannot read {path} ({error})") from error
-    if not text:
-        raise UsageError(f"{path} is empty")
-    if in_xml(text) != text:
-        raise UsageError(f"{path} contains control characters")
-    return text
 
 
 FLAGS = {
     "wait": Flag("--nowait", value=True),
     "strategy": Flag("--strategy=STRATEGY", "", _strategy),
-    "at_a_time": Flag("--at-a-time=NUMBER", 1, int),
     "where": Flag("--address=ADDRESS", "", str),
     "bytes": Flag("--bytes=NUMBER", 1600, int),
-    "offset": Flag("--offset=NUMBER", -1600, str),
-    "file": Flag("--file=FILE", "", str),
-    "process": Flag("--process=NAMESPEC", "", str),
-    "port": Flag("--port=NUMBER", 0, int),
-    "key": Flag("--key=KEY", "", str),
-    "minutes": Flag("--minutes=NUMBER", 60, int),
-    "only_dead": Flag("--only-dead", value=False),
-    "role": Flag("--role=ROLE", "operate", str),
-    "user": Flag("--user=NAME", "local", str),
-    "seconds": Flag("--seconds=NUMBER", 8 * 3600, int),
-    "name": Flag("--name=NAME", "", str),
-    "dry_run": Flag("--dry-run", value=False),
-    "force": Flag("--force", value=False),
 }
-READ = {"conciliation_strategy": _strategy, "path": _content}
+READ = {"conciliation_strategy": _strategy}
 #: The optional positional arguments and their defaults. `arguments` takes the rest of the line.
 OPTIONAL = {
     "arguments": "",
     "channel": "stdout",
     "conciliation_strategy": "",
-    "names": "",
-    "new_name": "",
 }
 
 
@@ -91,19 +63,19 @@ def read(params: str, line: str) -> tuple[str, list[object]]:
     """Parse a command's arguments; return its subject and the values for its XML-RPC method.
 
     The subject is the first positional argument, which is used in messages. It is '' if there is
-    none or the command reads a file.
+    none.
 
     Args:
         params: the space-separated parameter names, in the order of the method.
         line: the text after the command name.
 
     Raises:
-        UsageError: the arguments are invalid, or a file cannot be read.
+        UsageError: the arguments are invalid.
     """
     names = params.split()
     flags, line = _read_flags([name for name in names if name in FLAGS], line)
     words = _read_positionals([name for name in names if name not in FLAGS], line)
-    subject = "" if "path" in words else str(next(iter(words.values()), ""))
+    subject = str(next(iter(words.values()), ""))
     return subject, [{**flags, **words}[name] for name in names]
 
 

@@ -94,7 +94,7 @@ export function ActionBar({ place, actions, off, isLoading }: ActionBarProps) {
       title={whyOff(action)}
       onClick={(event) => isDeliberate(event) && press(action)}
     >
-      <CommandIcon command={action.command} />
+      <CommandIcon command={action.command} isRolling={"rolling" in action.params} />
       {action.label}
     </button>
   );
@@ -256,7 +256,7 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
   return (
     <Dialog title={`${action.title}?`} close={() => end()}>
       <p>{action.consequence}</p>
-      {"at_a_time" in action.params && (
+      {"rolling" in action.params && (
         <label>
           Processes at a time
           <input
@@ -264,7 +264,7 @@ export function ActionDialog({ action, off, end }: ConfirmationProps) {
             min={1}
             defaultValue="1"
             onInput={(event) =>
-              setMore({ at_a_time: Math.max(1, Math.floor(+event.currentTarget.value)) })
+              setMore({ rolling: Math.max(1, Math.floor(+event.currentTarget.value)) })
             }
           />
         </label>

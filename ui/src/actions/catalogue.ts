@@ -180,8 +180,8 @@ export function processActions(
       label: `Start on ${seenBy.value}`,
       title: `Start ${namespec} on ${seenBy.value}`,
       isRare: true,
-      command: "start_args",
-      params,
+      command: "start_programs",
+      params: { name: namespec, here: true },
       off:
         disabled ||
         surplus ||
@@ -214,7 +214,7 @@ export function processActions(
 export function processRowActions(namespec: string): Action[] {
   return processActions(namespec, false).map((action) => {
     const verb = VERBS.find((each) => action.command === `${each}_programs`);
-    return verb ? { ...action, dryRun: [`plan_${verb}`, { name: namespec }] } : action;
+    return verb ? { ...action, dryRun: [`plan_${verb}`, { ...action.params, name: namespec }] } : action;
   });
 }
 
@@ -259,7 +259,7 @@ export function copyActions(namespec: string, address: string): Action[] {
 }
 
 export function applicationActions(name: string): Action[] {
-  const rolling = { namespec: `${name}:*`, at_a_time: 1 };
+  const rolling = { name, rolling: 1 };
   void revision.value;
   const names = members.value.get(name) ?? [];
   const idle = !names.some((each) => placesOf(each).length) && "the application is not running";
@@ -278,9 +278,9 @@ export function applicationActions(name: string): Action[] {
     },
     {
       label: "Rolling restart",
-      command: "rolling_restart",
+      command: "restart_programs",
       params: rolling,
-      dryRun: ["plan_rolling_restart", rolling],
+      dryRun: ["plan_restart", rolling],
       off: idle,
       consequence:
         "The processes restart in batches. If one fails, the remaining batches are not restarted.",

@@ -20,20 +20,13 @@ import {
 import type { Command } from "../api/types";
 
 const ICONS: Partial<Record<Command, LucideIcon>> = {
-  start_process: Play,
   start_programs: Play,
-  start_application: Play,
   restart_sequence: Play,
   restart_programs: RotateCw,
-  restart_application: RotateCw,
   restart: RotateCw,
-  rolling_restart: RefreshCcwDot,
   stop_programs: Square,
   stop_all_applications: Square,
-  start_args: Play,
-  start_on_host: Play,
   start_any_process: Play,
-  restart_on_host: RotateCw,
   move_process: ArrowRightLeft,
   change_log_level: ScrollText,
   scale: Scaling,
@@ -47,8 +40,8 @@ const ICONS: Partial<Record<Command, LucideIcon>> = {
   shutdown: Power,
 };
 
-export function CommandIcon({ command }: { command: Command }) {
-  const Icon = ICONS[command];
+export function CommandIcon({ command, isRolling }: { command: Command; isRolling?: boolean }) {
+  const Icon = isRolling ? RefreshCcwDot : ICONS[command];
   return Icon ? <Icon /> : null;
 }
 

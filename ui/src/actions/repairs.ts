@@ -7,32 +7,26 @@ type Confirmation = Partial<Pick<Action, "consequence" | "dryRun" | "phrase">>;
 function confirmationOf(command: Command, params: Record<string, unknown>): Confirmation {
   const text = (key: string) => `${params[key] ?? ""}`;
   const [name, namespec, address] = [text("name"), text("namespec"), text("address")];
-  const onHost = (action: string, consequence: string): Confirmation => ({
-    consequence,
-    dryRun: ["plan_on_host", { namespec, action, address }],
-  });
   switch (command) {
-    case "start_process":
+    case "start_programs":
       return {
-        consequence: "The process starts on a host that its rule allows.",
-        dryRun: ["plan_start", { name: namespec }],
+        consequence: name.includes(":")
+          ? `The process starts on ${address || "a host that its rule allows"}.`
+          : "Processes that are already running are not affected.",
+        dryRun: ["plan_start", { name, address }],
       };
-    case "start_application":
+    case "restart_programs":
       return {
-        consequence: "Processes that are already running are not affected.",
-        dryRun: ["plan_start", { name }],
+        consequence: address
+          ? `The process stops on ${address}, and then starts there again.`
+          : "All processes stop before the first one starts again.",
+        dryRun: ["plan_restart", { name, address }],
       };
-    case "restart_application":
-      return {
-        consequence: "All processes stop before the first one starts again.",
-        dryRun: ["plan_restart", { name }],
-      };
-    case "start_on_host":
-      return onHost("start", `The process starts on ${address}.`);
-    case "restart_on_host":
-      return onHost("restart", `The process stops on ${address}, and then starts there again.`);
     case "keep_copy":
-      return onHost("keep", `${namespec} keeps running on ${address}. All other copies stop.`);
+      return {
+        consequence: `${namespec} keeps running on ${address}. All other copies stop.`,
+        dryRun: ["plan_on_host", { namespec, action: "keep", address }],
+      };
     case "enable":
       return { consequence: "If the rules say that the process should run, it starts." };
     case "undrain":

@@ -134,11 +134,6 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bo
     return _request("stop_process", wait, names=targets)
 
 
-def rolling_restart(
-    context: CommandContext, named: str, at_a_time: int, wait: bool
-) -> Deferred[bool]:
-    """Restart running processes in batches of `at_a_time`, and abort if one fails."""
-    return restart_in_batches(context, named, "", at_a_time, wait)
 
 
 def restart_in_batches(

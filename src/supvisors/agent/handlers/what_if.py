@@ -77,24 +77,13 @@ def plan_restart(
     return _preview(context, command)
 
 
-def plan_rolling_restart(
-    context: CommandContext, named: str, at_a_time: int
-) -> Computation[DryRunBody]:
-    """Predict the effect of a rolling restart."""
-    return _dry_run(context, partial(control.rolling_restart, context, named, at_a_time))
 
 
 def plan_on_host(
     context: CommandContext, named: str, action: str, address: str
 ) -> Computation[DryRunBody]:
-    """Predict the effect of an action, such as a start or move, on a process on one host."""
-    actions: dict[str, Callable[..., Deferred[object]]] = {
-        "start": partial(control.start_on_host, extra_args=""),
-        "stop": control.stop_on_host,
-        "restart": partial(control.restart_on_host, extra_args=""),
-        "move": control.move_process,
-        "keep": control.keep_copy,
-    }
+    """Predict the effect of `move_process` or `keep_copy`."""
+    actions = {"move": control.move_process, "keep": control.keep_copy}
     if action not in actions:
         text = f"unknown action '{action}'. Hint: choose one of {', '.join(actions)}"
         raise CommandRejectedError("BAD_ARGUMENTS", text)

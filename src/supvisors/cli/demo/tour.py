@@ -154,7 +154,7 @@ class DemoTour:
             self._announce(f"the database is ready, so Supvisors has started {names}")
 
     async def _stop(self, _status: StatusBody) -> None:
-        await self._client.stop_process("office:reports")
+        await self._client.stop_programs("office:reports")
         self._describe(f"{self._actor} has stopped office:reports", "click it under Processes")
 
     async def _failover(self, status: StatusBody) -> None:

@@ -287,7 +287,7 @@ class ProcessDiagnosis:
                 f"application:{name}",
                 f"{name} is split over {where}",
                 f"its distribution allows only one host. A restart moves it to {places[0]}",
-                actions=(action(f"Restart {name}", "restart_application", name=name),),
+                actions=(action(f"Restart {name}", "restart_programs", name=name),),
             )
 
     def _outage(

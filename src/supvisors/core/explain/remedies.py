@@ -41,7 +41,7 @@ def for_failed_check(
         slot.desired.is_disabled or _missing_entry(slot) for slot in slots
     ):
         return []
-    return [action(f"Restart {name} on {host}", "restart_on_host", namespec=name, address=host)]
+    return [action(f"Restart {name} on {host}", "restart_programs", name=name, address=host)]
 
 
 def for_copy(
@@ -60,7 +60,7 @@ def for_copy(
         or not _fits(cluster, outcome.slot)
     ):
         return []
-    return [action(f"Start {name} on {host}", "start_on_host", namespec=name, address=host)]
+    return [action(f"Start {name} on {host}", "start_programs", name=name, address=host)]
 
 
 def for_outage(
@@ -74,12 +74,12 @@ def for_outage(
     name = process.namespec
     if held is not None and held.wanted == "disabled":
         return [action(f"Enable {name}", "enable", namespec=name)], ""
-    start = action(f"Start {name}", "start_process", namespec=name)
+    start = action(f"Start {name}", "start_programs", name=name)
     if not process.managed:
         fits = any(_is_open(cluster, address.name) for address in process.infos)
         return [start] if fits and process.group not in OWN_GROUPS else [], ""
     if any(each.status.reason is Reason.HALTED for each in outcomes):
-        return [action(f"Start {process.group}", "start_application", name=process.group)], ""
+        return [action(f"Start {process.group}", "start_programs", name=process.group)], ""
     idle = [each.slot for each in outcomes if _needs_start(each)]
     if entry := next(filter(None, map(_missing_entry, idle)), ""):
         return [], f"it requires {entry}"
