@@ -106,7 +106,7 @@ def check_origin(saved: Backup, current: Backup) -> None:
         return
     text = (
         f"nothing was restored, because the backup is of another cluster: {why}. Hint: if this "
-        "cluster replaces that one, pass --force"
+        "cluster replaces that one, set 'force' ('supvisors cluster restore FILE --force')"
     )
     raise CommandRejectedError("FAILED", text)
 

@@ -267,8 +267,11 @@ class TapLink:
         done = await future
         # Supervisor begins the text with the name of the fault, which `done.fault` already gives.
         text = done.text.removeprefix(f"{done.fault}: ")
+        in_words = done.fault.replace("_", " ").lower()
         if text == arguments.get("namespec"):  # for most faults, Supervisor adds nothing else
-            text = f"{text}: {done.fault.replace('_', ' ').lower()}"
+            text = f"{text}: {in_words}"
+        elif text == done.fault:
+            text = "supervisord is stopping or reloading" if text == "SHUTDOWN_STATE" else in_words
         return msgspec.structs.replace(done, text=text)
 
     def _send_command(self, content: dict[str, object]) -> bool:

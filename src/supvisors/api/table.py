@@ -170,6 +170,14 @@ _ROLLING = Parameter("rolling", int, "Restart this many processes at a time; 0 m
 _START = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _HERE)
 _STOP = (_EITHER, _ONLY_ON)
 _RESTART = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _ROLLING)
+#: The pairs of these parameters that cannot be combined.
+_EXCLUSIVE: Final = (
+    ("address", "here"),
+    ("address", "rolling"),
+    ("address", "strategy"),
+    ("here", "strategy"),
+    ("rolling", "args"),
+)
 _ACTION = Parameter("action", str, "`move` or `keep`.")
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
@@ -487,3 +495,8 @@ _ROWS: Final = (
 SPECS: Final = {row.name: row for row in _ROWS}
 #: The commands that HTTP callers can reach.
 ROUTED: Final = {row.name: row for row in _ROWS if row.route}
+
+
+def exclusive_pair(**is_given: bool) -> tuple[str, str] | None:
+    """Return two given parameters of a start or restart that cannot be combined, or None."""
+    return next((pair for pair in _EXCLUSIVE if all(map(is_given.get, pair))), None)

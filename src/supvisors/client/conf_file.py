@@ -26,12 +26,13 @@ def find_default() -> str | None:
     return _first(search_paths())
 
 
-def find(conf: str | None, places: Sequence[str] | None = None) -> str:
+def find(conf: str | None, places: Sequence[str] | None = None, *, option: str = "-c CONF") -> str:
     """Return the path of the configuration file to use.
 
     Args:
         conf: the path that the user gave, if any.
         places: the paths to search otherwise. The default is those of supervisorctl.
+        option: how the user gives `conf`, for the hint of an error.
 
     Raises:
         CommandError: the file does not exist.
@@ -40,13 +41,13 @@ def find(conf: str | None, places: Sequence[str] | None = None) -> str:
     if conf is not None and not Path(conf).is_file():
         raise CommandError(
             f"{conf} is not a file",
-            "select a supervisord.conf with -c CONF",
+            f"select a supervisord.conf with {option}"
         )
     places = search_paths() if places is None else places
     found = conf or _first(places)
     if found is None:
         problem = f"no supervisord.conf was found; searched {', '.join(places)}"
-        raise CommandError(problem, "give its path with -c CONF")
+        raise CommandError(problem, f"give its path with {option}")
     return found
 
 

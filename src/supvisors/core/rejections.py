@@ -83,7 +83,7 @@ def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False)
         return ""
     return (
         f"{namespec} accepts extra arguments only on the host where it starts. Hint: give the "
-        "command on that host, with --strategy LOCAL or --here. To allow extra arguments from "
+        "command on that host, with the strategy LOCAL. To allow extra arguments from "
         "other hosts, set extra_args to all in its rule in each host's own rules file and restart "
         "the agents, or set the 'directors' option"
     )

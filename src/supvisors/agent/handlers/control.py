@@ -147,7 +147,7 @@ def restart_in_batches(
             f"cannot restart {at_a_time} processes at a time: the number must be 1 or more",
         )
     if (chosen := _starting_strategy_name(strategy)) == StartingStrategy.LOCAL:
-        text = "--rolling cannot be combined with the strategy LOCAL. Hint: use 'supvisors move'"
+        text = "'rolling' cannot be combined with the strategy LOCAL. Hint: use 'supvisors move'"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text)
     running = tuple(name for name in targets if _is_present(context, name))
     if not running:

@@ -49,11 +49,9 @@ class Outcome:
         if is_changed and not self._waits:
             return self._requested("start")
         if extra_args and not is_changed:
-            address = f" --address {self._host}" if self._host else ""
             raise CommandRejectedError(
                 "ALREADY_STARTED",
-                f"{self._name} is already running. Hint: to apply --args, use 'supvisors restart "
-                f"{self._name}{address}'",
+                f"{self._name} is already running{self._on_host}. Hint: to apply 'args', restart it",
             )
         copies = self._copies(context, self._host)
         is_starting = bool(_hosts(copies, _STARTING))

@@ -18,6 +18,7 @@ from supvisors.agent.handlers.context import (
 )
 from supvisors.agent.handlers.outcome import UP_STATES, Outcome
 from supvisors.api.results import ControlBody
+from supvisors.api.table import exclusive_pair
 from supvisors.base.unknown_names import listed, unknown_name
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
@@ -122,10 +123,10 @@ def _start_request(
 ) -> Deferred[bool]:
     _check_exclusive(address=address != "", here=here, strategy=strategy != "")
     if address:
-        named = _processes(context, name, "--address")
+        named = _processes(context, name, "address")
         return control.start_on_host(context, named, address, extra_args, wait)
     if extra_args:
-        name = _processes(context, name, "--args")
+        name = _processes(context, name, "args")
     if here and _is_direct(context, name):
         states = control.startable_here(context, lookup.as_namespec(name), extra_args)
         down = tuple(each for each, state in states.items() if state not in UP_STATES)
@@ -140,7 +141,7 @@ def _start_request(
 
 def _stop_request(context: CommandContext, name: str, address: str, wait: bool) -> Deferred[bool]:
     if address:
-        return control.stop_on_host(context, _processes(context, name, "--address"), address, wait)
+        return control.stop_on_host(context, _processes(context, name, "address"), address, wait)
     if ":" in name or not context.rules.is_managed(name):
         return control.stop_process(context, lookup.as_namespec(name), wait)
     return control.stop_application(context, name, wait)
@@ -155,17 +156,15 @@ def _restart_request(
     rolling: int,
     wait: bool,
 ) -> Deferred[bool]:
-    _check_exclusive(address=address != "", rolling=rolling != 0)
-    _check_exclusive(address=address != "", strategy=strategy != "")
-    _check_exclusive(rolling=rolling != 0, args=extra_args != "")
+    _check_exclusive(address=address != "", strategy=strategy != "", rolling=rolling != 0, args=extra_args != "")
     if rolling:
         named = lookup.as_namespec(name)
         return control.restart_in_batches(context, named, strategy, rolling, wait)
     if address:
-        named = _processes(context, name, "--address")
+        named = _processes(context, name, "address")
         return control.restart_on_host(context, named, address, extra_args, wait)
     if extra_args or not control.is_ordered(context, name):
-        named = _processes(context, name, "--args")
+        named = _processes(context, name, "args")
         return control.restart_process(context, strategy, named, extra_args, wait)
     if not control.start_order(context, name):
         raise CommandRejectedError(
@@ -182,20 +181,19 @@ def _is_direct(context: CommandContext, name: str) -> bool:
     return not context.console and not lookup.is_application(context.view, context.rules, name)
 
 
-def _check_exclusive(**options: bool) -> None:
-    given = [name for name, is_given in options.items() if is_given]
-    if len(given) > 1:
-        text = f"--{given[0]} cannot be combined with --{given[1]}"
+def _check_exclusive(**is_given: bool) -> None:
+    if pair := exclusive_pair(**is_given):
+        text = f"'{pair[0]}' cannot be combined with '{pair[1]}'"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text)
 
 
-def _processes(context: CommandContext, name: str, option: str) -> str:
-    """Return the namespec for an option that ignores an application's order, if it has none."""
+def _processes(context: CommandContext, name: str, parameter: str) -> str:
+    """Return the namespec for a parameter that ignores an application's order, if it has none."""
     is_several = len(lookup.namespecs(context.view, name)) > 1
     if is_several and control.is_ordered(context, name):
         raise CommandRejectedError(
             "INCORRECT_PARAMETERS",
-            f"{option} applies to processes, and {name} is an application with a start or stop "
+            f"'{parameter}' applies to processes, and {name} is an application with a start or stop "
             f"order. Hint: name one process, or use '{name}:*' for all of them at once",
         )
     return lookup.as_namespec(name)

@@ -25,6 +25,7 @@ from supvisors.cli.remote.names import (
     plan_involves,
 )
 from supvisors.cli.remote.own_agent import control_agent, is_own_agent
+from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
@@ -131,7 +132,8 @@ def start(
             here=here,
             wait=wait,
         )
-        _run(agent, call, "start", name, as_json)
+        with naming_options(address=address, args=extra_args, here=here, strategy=strategy):
+            _run(agent, call, "start", name, as_json)
 
 
 @top_level("Control programs", 20, several=True)
@@ -175,7 +177,8 @@ def stop(
         control_agent("stop", agent, wait=wait, as_json=as_json)
     else:
         call = partial(agent.stop_programs, name, address=address or "", wait=wait)
-        _run(agent, call, "stop", name, as_json)
+        with naming_options(address=address):
+            _run(agent, call, "stop", name, as_json)
 
 
 @top_level("Control programs", 30, several=True)
@@ -208,7 +211,8 @@ def restart(
         rolling=rolling or 0,
         wait=not no_wait,
     )
-    _run(agent, call, "restart", name, as_json)
+    with naming_options(address=address, args=extra_args, rolling=rolling, strategy=strategy):
+        _run(agent, call, "restart", name, as_json)
 
 
 @top_level("Control programs", 40)

@@ -29,6 +29,7 @@ from supvisors.cli.remote.names import (
     StopAllOption,
     as_namespec,
 )
+from supvisors.cli.remote.options import naming_options
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
@@ -69,7 +70,8 @@ def start(
         strategy = StartingStrategy.LOCAL.name if here else strategy
         found = agent.plan_start_any(pattern, strategy=strategy, args=extra_args)
     else:
-        found = agent.plan_start(
+        with naming_options(address=address, args=extra_args, here=here, strategy=strategy):
+            found = agent.plan_start(
             name, strategy=strategy, address=address or "", args=extra_args, here=here
         )
     _show(found, as_json)
@@ -86,7 +88,8 @@ def stop(
     """Show in which order programs would stop."""
     check_stop_selection(name, is_all, address)
     agent = connect(conf)
-    found = agent.plan_stop_all() if is_all else agent.plan_stop(name, address=address or "")
+    with naming_options(address=address):
+        found = agent.plan_stop_all() if is_all else agent.plan_stop(name, address=address or "")
     _show(found, as_json)
 
 
@@ -101,7 +104,8 @@ def restart(
     conf: ConfOption = None,
 ) -> None:
     """Show the stops and starts that a restart would cause."""
-    found = connect(conf).plan_restart(
+    with naming_options(address=address, args=extra_args, rolling=rolling, strategy=strategy):
+        found = connect(conf).plan_restart(
         name, strategy=strategy, address=address or "", args=extra_args, rolling=rolling or 0
     )
     _show(found, as_json)

@@ -19,9 +19,10 @@ from supervisor.xmlrpc import getFaultDescription
 
 from supvisors.api.control_socket import UNAVAILABLE
 from supvisors.api.table import SPECS, CommandSpec
-from supvisors.client import supervisord
+from supvisors.client import conf_file, supervisord
 from supvisors.client.errors import CommandError
 from supvisors.client.methods import CommandMethods
+from supvisors.client.server_url import is_url
 
 #: Longer than the times for which the server waits for its agent, for a query and for an action.
 QUERY_TIMEOUT_S: Final = 30.0
@@ -84,6 +85,8 @@ class XmlRpcClient(CommandMethods):
 
     def __init__(self, conf: str | None) -> None:
         try:
+            if conf is None or not is_url(conf):
+                conf = conf_file.find(conf, option="the parameter 'target'")
             self._agent = supervisord.AgentClient(supervisord.find_server(conf), _warn)
         except CommandError as error:
             raise CommandFailed(UNAVAILABLE, str(error)) from error

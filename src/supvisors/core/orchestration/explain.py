@@ -189,7 +189,7 @@ _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
 _MEET: Final = rejections.meet_requirement("{subject}")
-_NOT_LOCAL: Final = "give the command on another host, or choose another strategy with --strategy"
+_NOT_LOCAL: Final = "give the command on another host, or choose another strategy"
 _UNHEALTHY: Final = (
     f"{_ERRORS}. If restarts do not help, it is left running, and restarted again within ten "
     "minutes"

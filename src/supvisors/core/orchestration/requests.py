@@ -373,8 +373,8 @@ class Requests:
             if not (process.managed and process.rule.single):
                 why = "each host runs its own copy" if process.managed else "it has no rule"
                 text = (
-                    f"{name} cannot be moved, because {why}. Hint: use 'supvisors stop' and "
-                    "'supvisors start' with --address"
+                    f"{name} cannot be moved, because {why}. Hint: run 'supvisors stop {name} "
+                    f"--address HOST' and 'supvisors start {name} --address HOST'"
                 )
                 raise RequestRejectedError("FAILED", text)
             if process.rule.wait_exit:
@@ -630,7 +630,7 @@ class Requests:
         if host and explain.why_not(cluster, slot, host):
             text = (
                 f"{slot.namespec}: {explain.no_local_host(cluster, slot, host, cause)}. Hint: "
-                "give the command on another host, or choose another strategy with --strategy"
+                "give the command on another host, or choose another strategy"
             )
             raise RequestRejectedError("FAILED", text)
 

@@ -11,7 +11,7 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from supervisor.xmlrpc import DeferredXMLRPCResponse, RPCError
+from supervisor.xmlrpc import DeferredXMLRPCResponse, RPCError, getFaultDescription
 
 from supvisors.base.plain_text import printable
 
@@ -19,6 +19,11 @@ from supvisors.base.plain_text import printable
 def fault(code: int, text: object) -> RPCError:
     """Return an `RPCError` whose text is one line without control characters."""
     return RPCError(code, None if text is None else printable(str(text)))
+
+
+def fault_text(error: RPCError) -> str:
+    """Return the text of a fault without the name that Supervisor puts in front of it."""
+    return str(error.text).removeprefix(f"{getFaultDescription(error.code)}: ")
 
 
 def fix_content_length() -> None:

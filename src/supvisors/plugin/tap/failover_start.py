@@ -13,6 +13,7 @@ from typing import Any, Final
 from supervisor.http import NOT_DONE_YET
 from supervisor.xmlrpc import Faults, RPCError
 
+from supvisors.plugin.rpc.responses import fault_text
 from supvisors.domain.runs import Phase
 from supvisors.plugin.rpc.callers import is_local
 from supvisors.plugin.rpc.forwarding import PendingCalls
@@ -87,9 +88,9 @@ class FailoverStart:
                     raise
                 yield from self._await_command()
             elif error.code == Faults.ABNORMAL_TERMINATION or self._was_spawned():
-                raise self._runs.start_fault(error.text) from None
+                raise self._runs.start_fault(fault_text(error)) from None
             else:
-                yield from self._start_in_place(error.text)
+                yield from self._start_in_place(fault_text(error))
 
     def _ask_master(self) -> _Steps:
         deadline_s = time.monotonic() + REPEAT_S
