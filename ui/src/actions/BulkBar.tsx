@@ -1,9 +1,9 @@
 // Runs one action on all selected rows of a table, with one confirmation and a result for each.
 import { type Signal, signal } from "@preact/signals";
 import { useState } from "preact/hooks";
-import type { TableSpec } from "../components/DataTable";
 import { Dialog } from "../components/Dialog";
 import { Steps } from "../components/plans";
+import type { TableSpec } from "../components/tableSpec";
 import { Answered, State } from "../components/text";
 import { formatNumber, pluralize } from "../state/format";
 import { useQuery } from "../state/query";
@@ -187,7 +187,7 @@ export function BulkBar({ spec, selection }: BulkBarProps) {
   const isBusy = !!run && [...run.results.values()].some(isOpen);
   const names = [...selection.value];
   const button = (label: string) => {
-    const { command } = itemOf(spec, names[0] as string, label).action;
+    const { command, params } = itemOf(spec, names[0] as string, label).action;
     const off = isBusy ? "wait for the previous bulk action" : whyNone(spec, names, label);
     return (
       <button
@@ -199,7 +199,7 @@ export function BulkBar({ spec, selection }: BulkBarProps) {
         title={off}
         onClick={() => off || setItems(names.map((name) => itemOf(spec, name, label)))}
       >
-        <CommandIcon command={command} />
+        <CommandIcon command={command} isRolling={"rolling" in params} />
         {label}
       </button>
     );

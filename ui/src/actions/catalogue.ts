@@ -214,7 +214,9 @@ export function processActions(
 export function processRowActions(namespec: string): Action[] {
   return processActions(namespec, false).map((action) => {
     const verb = VERBS.find((each) => action.command === `${each}_programs`);
-    return verb ? { ...action, dryRun: [`plan_${verb}`, { ...action.params, name: namespec }] } : action;
+    return verb
+      ? { ...action, dryRun: [`plan_${verb}`, { ...action.params, name: namespec }] }
+      : action;
   });
 }
 

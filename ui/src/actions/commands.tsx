@@ -83,7 +83,8 @@ function isPlanOf({ command, params }: Action, plan: Plan): boolean {
   const isTarget = (name: string) =>
     [name, name.replace(/:.*/, ""), name.replace(/:.*/, ":*")].some((each) => each === target);
   const verbOf = (name: string) => name.split("_")[0];
-  const isCause = "rolling" in params ? plan.cause === "rolling_restart" : verbOf(plan.cause) === verbOf(command);
+  const isCause =
+    "rolling" in params ? plan.cause === "rolling_restart" : verbOf(plan.cause) === verbOf(command);
   return isCause && [...plan.active, ...plan.waiting].some(isTarget);
 }
 

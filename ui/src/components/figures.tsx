@@ -4,7 +4,7 @@ import type { Copies } from "../api/types";
 import { revision } from "../state/cluster";
 import { formatNumber, size } from "../state/format";
 import { hostsOf, processMeter, usageOf } from "../state/usage";
-import type { Column } from "./DataTable";
+import type { Column } from "./tableSpec";
 
 export const UNKNOWN = "—";
 

@@ -3,11 +3,12 @@
 import { TriangleAlert } from "lucide-preact";
 import { applicationActions } from "../actions/catalogue";
 import { AvailabilityBar } from "../components/Availability";
-import { DataTable, type TableSpec } from "../components/DataTable";
+import { DataTable } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
 import { copiesColumn, usageColumns } from "../components/figures";
 import { HealthBadge } from "../components/HealthBadge";
 import { progressText } from "../components/plans";
+import type { TableSpec } from "../components/tableSpec";
 import { Name, State } from "../components/text";
 import { applications, clusterSummary } from "../state/cluster";
 import { copiesIn, members } from "../state/copies";

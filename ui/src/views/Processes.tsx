@@ -2,9 +2,10 @@
 import { useMemo } from "preact/hooks";
 import { processRowActions } from "../actions/catalogue";
 import type { ProcessBody } from "../api/types";
-import { DataTable, type TableSpec } from "../components/DataTable";
+import { DataTable } from "../components/DataTable";
 import { FilterBar, filterScope } from "../components/FilterBar";
 import { copiesColumn, UNKNOWN, usageColumns } from "../components/figures";
+import type { TableSpec } from "../components/tableSpec";
 import { Age, Name, State } from "../components/text";
 import { clockAheadMs, clusterSummary, hosts, processes, revision } from "../state/cluster";
 import { copiesOf, isReachable as isReachableNow } from "../state/copies";
