@@ -31,8 +31,6 @@ _CONF_HELP: Final = "Path of supervisord.conf."
 _URL_KEY: Final = "supvisors.serverurl"
 
 
-
-
 class _MainGroup(TyperGroup):
     """The top-level command group, which imports a command only when it is run.
 

@@ -39,10 +39,7 @@ def find(conf: str | None, places: Sequence[str] | None = None, *, option: str =
     """
     reject_url(conf)
     if conf is not None and not Path(conf).is_file():
-        raise CommandError(
-            f"{conf} is not a file",
-            f"select a supervisord.conf with {option}"
-        )
+        raise CommandError(f"{conf} is not a file", f"select a supervisord.conf with {option}")
     places = search_paths() if places is None else places
     found = conf or _first(places)
     if found is None:

@@ -350,25 +350,11 @@ class CommandMethods:
         """Stop processes, then start them."""
         self._call("restart_process", strategy, namespec, args, wait, is_slow=wait)
 
-    def rolling_restart(self, namespec: str, *, at_a_time: int = 1, wait: bool = True) -> None:
-        """Restart processes in batches, stopping at the first failure."""
-        self._call("rolling_restart", namespec, at_a_time, wait, is_slow=wait)
-
     def start_on_host(
         self, namespec: str, address: str, *, args: str = "", wait: bool = True
     ) -> None:
         """Start processes on one host."""
         self._call("start_on_host", namespec, address, args, wait, is_slow=wait)
-
-    def stop_on_host(self, namespec: str, address: str, *, wait: bool = True) -> None:
-        """Stop processes on one host only."""
-        self._call("stop_on_host", namespec, address, wait, is_slow=wait)
-
-    def restart_on_host(
-        self, namespec: str, address: str, *, args: str = "", wait: bool = True
-    ) -> None:
-        """Restart processes on one host only."""
-        self._call("restart_on_host", namespec, address, args, wait, is_slow=wait)
 
     def move_process(self, namespec: str, address: str, *, wait: bool = True) -> None:
         """Stop single-instance processes, then start them on the given host."""
@@ -430,12 +416,8 @@ class CommandMethods:
             "results.DryRunBody", self._call("plan_restart", name, strategy, address, args, rolling)
         )
 
-    def plan_rolling_restart(self, namespec: str, *, at_a_time: int = 1) -> results.DryRunBody:
-        """Preview the steps of a rolling restart, without changing anything."""
-        return cast("results.DryRunBody", self._call("plan_rolling_restart", namespec, at_a_time))
-
     def plan_on_host(self, namespec: str, action: str, address: str) -> results.DryRunBody:
-        """Preview the steps of a command that names a host, without changing anything."""
+        """Preview the steps of `move_process` or `keep_copy`, without changing anything."""
         return cast("results.DryRunBody", self._call("plan_on_host", namespec, action, address))
 
     def plan_conciliate(self, *, strategy: str = "") -> results.DryRunBody:
@@ -549,10 +531,7 @@ class AsyncCommandMethods:
     start_args = _async(CommandMethods.start_args)
     stop_process = _async(CommandMethods.stop_process)
     restart_process = _async(CommandMethods.restart_process)
-    rolling_restart = _async(CommandMethods.rolling_restart)
     start_on_host = _async(CommandMethods.start_on_host)
-    stop_on_host = _async(CommandMethods.stop_on_host)
-    restart_on_host = _async(CommandMethods.restart_on_host)
     move_process = _async(CommandMethods.move_process)
     keep_copy = _async(CommandMethods.keep_copy)
     scale = _async(CommandMethods.scale)
@@ -564,7 +543,6 @@ class AsyncCommandMethods:
     plan_stop_all = _async(CommandMethods.plan_stop_all)
     plan_start_any = _async(CommandMethods.plan_start_any)
     plan_restart = _async(CommandMethods.plan_restart)
-    plan_rolling_restart = _async(CommandMethods.plan_rolling_restart)
     plan_on_host = _async(CommandMethods.plan_on_host)
     plan_conciliate = _async(CommandMethods.plan_conciliate)
     plan_drain = _async(CommandMethods.plan_drain)

@@ -78,8 +78,6 @@ class Notifications:
                 self.invalid = name
 
 
-
-
 class NotifySocket:
     """A datagram socket in supervisord's loop, and the facts that were received on it.
 

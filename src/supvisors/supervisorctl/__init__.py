@@ -34,7 +34,6 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
         if not arg or hasattr(self, f"help_{arg}"):
             super().do_help(arg)
 
-
     def _print(self, text: str) -> None:
         """Print untrusted text, with terminal control characters replaced."""
         self.ctl.output(printable_lines(text))

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 
-
 class UsageError(Exception):
     """The arguments of a command are invalid."""
 
@@ -32,8 +31,6 @@ class Flag:
 
 def _strategy(text: str) -> str | int:
     return int(text) if text.isdigit() else text
-
-
 
 
 FLAGS = {

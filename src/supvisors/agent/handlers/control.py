@@ -134,8 +134,6 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bo
     return _request("stop_process", wait, names=targets)
 
 
-
-
 def restart_in_batches(
     context: CommandContext, named: str, strategy: str | int, at_a_time: int, wait: bool
 ) -> Deferred[bool]:

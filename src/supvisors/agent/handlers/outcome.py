@@ -51,7 +51,8 @@ class Outcome:
         if extra_args and not is_changed:
             raise CommandRejectedError(
                 "ALREADY_STARTED",
-                f"{self._name} is already running{self._on_host}. Hint: to apply 'args', restart it",
+                f"{self._name} is already running{self._on_host}. Hint: to apply 'args', "
+                "restart it",
             )
         copies = self._copies(context, self._host)
         is_starting = bool(_hosts(copies, _STARTING))

@@ -156,7 +156,9 @@ def _restart_request(
     rolling: int,
     wait: bool,
 ) -> Deferred[bool]:
-    _check_exclusive(address=address != "", strategy=strategy != "", rolling=rolling != 0, args=extra_args != "")
+    _check_exclusive(
+        address=address != "", strategy=strategy != "", rolling=rolling != 0, args=extra_args != ""
+    )
     if rolling:
         named = lookup.as_namespec(name)
         return control.restart_in_batches(context, named, strategy, rolling, wait)
@@ -193,7 +195,7 @@ def _processes(context: CommandContext, name: str, parameter: str) -> str:
     if is_several and control.is_ordered(context, name):
         raise CommandRejectedError(
             "INCORRECT_PARAMETERS",
-            f"'{parameter}' applies to processes, and {name} is an application with a start or stop "
-            f"order. Hint: name one process, or use '{name}:*' for all of them at once",
+            f"'{parameter}' applies to processes, and {name} is an application with a start or "
+            f"stop order. Hint: name one process, or use '{name}:*' for all of them at once",
         )
     return lookup.as_namespec(name)

@@ -77,8 +77,6 @@ def plan_restart(
     return _preview(context, command)
 
 
-
-
 def plan_on_host(
     context: CommandContext, named: str, action: str, address: str
 ) -> Computation[DryRunBody]:

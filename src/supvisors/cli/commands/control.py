@@ -24,8 +24,8 @@ from supvisors.cli.remote.names import (
     as_namespec,
     plan_involves,
 )
-from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.options import naming_options
+from supvisors.cli.remote.own_agent import control_agent, is_own_agent
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user

@@ -72,8 +72,8 @@ def start(
     else:
         with naming_options(address=address, args=extra_args, here=here, strategy=strategy):
             found = agent.plan_start(
-            name, strategy=strategy, address=address or "", args=extra_args, here=here
-        )
+                name, strategy=strategy, address=address or "", args=extra_args, here=here
+            )
     _show(found, as_json)
 
 
@@ -106,8 +106,8 @@ def restart(
     """Show the stops and starts that a restart would cause."""
     with naming_options(address=address, args=extra_args, rolling=rolling, strategy=strategy):
         found = connect(conf).plan_restart(
-        name, strategy=strategy, address=address or "", args=extra_args, rolling=rolling or 0
-    )
+            name, strategy=strategy, address=address or "", args=extra_args, rolling=rolling or 0
+        )
     _show(found, as_json)
 
 

@@ -28,7 +28,6 @@ class SupvisorsRPCInterface:
         self._calls = calls
         self._access = access
 
-
     def _forward(self, spec: CommandSpec, given: tuple[object, ...]) -> Callable[[], object]:
         """Return Supervisor's deferred response for a call, or raise `RPCError`."""
         if not spec.required_count <= len(given) <= len(spec.parameters):

@@ -13,10 +13,10 @@ from typing import Any, Final
 from supervisor.http import NOT_DONE_YET
 from supervisor.xmlrpc import Faults, RPCError
 
-from supvisors.plugin.rpc.responses import fault_text
 from supvisors.domain.runs import Phase
 from supvisors.plugin.rpc.callers import is_local
 from supvisors.plugin.rpc.forwarding import PendingCalls
+from supvisors.plugin.rpc.responses import fault_text
 from supvisors.plugin.tap.process_hooks import ProcessHooks
 from supvisors.plugin.tap.run_control import RunControl
 
