@@ -18,6 +18,7 @@ from supvisors.domain.model import (
     ProcessState,
     RunningFailureStrategy,
 )
+from tests.support.command_requests import request_of
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Agent, Setting
 from tests.support.sim.liveness import POLL_INTERVAL_S
@@ -105,7 +106,7 @@ class HostCommandWorld(ScriptedWorld):
         return supervisord
 
     def send(self, method: str, *params: object) -> int:
-        deferred = handlers.perform(_context(self.agent("beta")), method, params)
+        deferred = request_of(_context(self.agent("beta")), method, params)
         assert isinstance(deferred, handlers.Deferred)
         self._requests += 1
         self.agent("beta").handle_input(deferred.make_input(self._requests))
@@ -124,9 +125,13 @@ class HostCommandWorld(ScriptedWorld):
             return f"{error.fault}: {error.text}"
 
     def preview(self, namespec: str, action: str, host: str) -> list[str]:
-        found = handlers.perform(
-            _context(self.agent("beta")), "plan_on_host", (namespec, action, host)
-        )
+        calls: dict[str, tuple[str, tuple[object, ...]]] = {
+            "start": ("plan_start", (namespec, "", host, "", False)),
+            "stop": ("plan_stop", (namespec, host)),
+            "restart": ("plan_restart", (namespec, "", host, "", 0)),
+        }
+        method, params = calls.get(action, ("plan_on_host", (namespec, action, host)))
+        found = handlers.perform(_context(self.agent("beta")), method, params)
         assert isinstance(found, handlers.Computation)
         body: Any = found.work()
         return [f"{each['verb']} {each['namespec']} {each['address']}" for each in body["steps"]]
@@ -171,8 +176,8 @@ def unchanged() -> HostCommandWorld:
     [
         (("move_process", DB, "omega"), "BAD_NAME", "no host is named 'omega'"),
         (("move_process", DB, ""), "BAD_NAME", "no host is named ''"),
-        (("stop_on_host", WEB, ""), "BAD_NAME", "no host is named ''"),
-        (("restart_on_host", WEB, "omega", ""), "BAD_NAME", "no host is named 'omega'"),
+        (("stop_programs", WEB, "omega"), "BAD_NAME", "no host is named 'omega'"),
+        (("restart_programs", WEB, "", "omega", "", 0), "BAD_NAME", "no host is named 'omega'"),
         (("move_process", "shop:pinned", "gamma"), "FAILED", "not among the addresses in its rule"),
         (("move_process", "shop:*", "gamma"), "FAILED", "shop:pinned cannot run on gamma"),
         (("move_process", "rare:tool", "gamma"), "FAILED", "does not have the program"),
@@ -181,15 +186,15 @@ def unchanged() -> HostCommandWorld:
         (("move_process", WEB, "gamma"), "FAILED", "each host runs its own copy"),
         (("move_process", PLAIN, "gamma"), "FAILED", "it has no rule"),
         (("move_process", "batch:job", "gamma"), "FAILED", "wait_exit"),
-        (("start_on_host", DB, "beta", ""), "FAILED", "supvisors move shop:db beta"),
-        (("start_on_host", DB, "alpha", ""), "ALREADY_STARTED", DB),
-        (("start_on_host", WEB, "gamma", ""), "ALREADY_STARTED", WEB),
-        (("restart_on_host", DB, "beta", ""), "FAILED", "runs on alpha, not on beta"),
-        (("restart_on_host", "big:*", "gamma", ""), "NOT_RUNNING", "is running on gamma"),
-        (("restart_on_host", "shop:*", "beta", ""), "FAILED", "restart them one by one"),
-        (("restart_on_host", "shop:pinned", "gamma", ""), "NOT_RUNNING", "alpha, beta"),
-        (("stop_on_host", DB, "beta"), "NOT_RUNNING", "not running on beta"),
-        (("stop_on_host", "rare:tool", "gamma"), "FAILED", "not configured on gamma"),
+        (("start_programs", DB, "", "beta", "", False), "FAILED", "supvisors move shop:db beta"),
+        (("start_programs", DB, "", "alpha", "", False), "ALREADY_STARTED", DB),
+        (("start_programs", WEB, "", "gamma", "", False), "ALREADY_STARTED", WEB),
+        (("restart_programs", DB, "", "beta", "", 0), "FAILED", "runs on alpha, not on beta"),
+        (("restart_programs", "big:*", "", "gamma", "", 0), "NOT_RUNNING", "is running on gamma"),
+        (("restart_programs", "shop:*", "", "beta", "", 0), "FAILED", "restart them one by one"),
+        (("restart_programs", "shop:pinned", "", "gamma", "", 0), "NOT_RUNNING", "alpha, beta"),
+        (("stop_programs", DB, "beta"), "NOT_RUNNING", "not running on beta"),
+        (("stop_programs", "rare:tool", "gamma"), "FAILED", "not configured on gamma"),
         (("keep_copy", DB, "alpha"), "FAILED", "not in conflict"),
         (("keep_copy", "shop:pinned", "gamma"), "NOT_RUNNING", "no copy to keep on gamma"),
     ],
@@ -230,12 +235,12 @@ def test_a_drained_host_accepts_only_stops(cluster: HostCommandWorld) -> None:
     for call in (
         ("move_process", "big:one", "gamma"),
         ("keep_copy", DB, "gamma"),
-        ("restart_on_host", WEB, "gamma", ""),
-        ("start_on_host", "batch:job", "gamma", ""),
+        ("restart_programs", WEB, "", "gamma", "", 0),
+        ("start_programs", "batch:job", "", "gamma", "", False),
     ):
         assert "gamma is drained" in cluster.do(*call, True)
     assert cluster.everything() == before
-    assert cluster.do("stop_on_host", WEB, "gamma", True) == ""
+    assert cluster.do("stop_programs", WEB, "gamma", True) == ""
     assert cluster.where(WEB) == ["alpha", "beta"]
 
 
@@ -244,8 +249,8 @@ def test_a_lost_host_accepts_only_the_stop_of_its_replica(cluster: HostCommandWo
     cluster.pass_time(SETTLE_S)
     before = cluster.everything()
     assert "that host is not running" in cluster.do("move_process", DB, "gamma", True)
-    assert "that host is SILENT" in cluster.do("stop_on_host", DB, "gamma", True)
-    assert cluster.do("stop_on_host", WEB, "gamma", True) == ""
+    assert "that host is SILENT" in cluster.do("stop_programs", DB, "gamma", True)
+    assert cluster.do("stop_programs", WEB, "gamma", True) == ""
     cluster.hosts["gamma"].start_supervisord()
     cluster.pass_time(SETTLE_S)
     assert cluster.pids(DB) == before[DB]
@@ -261,33 +266,33 @@ def test_restart_and_stop_leave_the_other_copies_alone(
         cluster.duplicate(DB, "gamma")
     others = cluster.pids(name)
     pid = others.pop(host)
-    assert cluster.do("restart_on_host", name, host, "", True) == ""
+    assert cluster.do("restart_programs", name, "", host, "", 0, True) == ""
     after = cluster.pids(name)
     assert after.pop(host) != pid
     assert after == others
-    assert cluster.do("stop_on_host", name, host, True) == ""
+    assert cluster.do("stop_programs", name, host, True) == ""
     assert not cluster.pids(name, ProcessState.STOPPING)
     cluster.pass_time(10.0)
     assert cluster.pids(name) == others
     if name != DB:
-        assert cluster.do("start_on_host", name, host, "", True) == ""
+        assert cluster.do("start_programs", name, "", host, "", False, True) == ""
         assert cluster.pids(name).keys() - others.keys() == {host}
 
 
 def test_a_repeated_stop_of_a_duplicate_spares_the_other_copy(cluster: HostCommandWorld) -> None:
     before = cluster.pids(DB)
     cluster.duplicate(DB, "gamma")
-    cluster.send("stop_on_host", DB, "gamma", False)
+    cluster.send("stop_programs", DB, "gamma", False)
     cluster.pass_time(0.5)
     assert list(cluster.pids(DB, ProcessState.STOPPING)) == ["gamma"]
-    assert cluster.do("stop_on_host", DB, "gamma", True) == ""
+    assert cluster.do("stop_programs", DB, "gamma", True) == ""
     cluster.pass_time(5.0)
     assert cluster.pids(DB) == before
 
 
 def test_a_stop_during_the_restart_of_a_duplicate_wins(cluster: HostCommandWorld) -> None:
     cluster.duplicate(DB, "gamma")
-    request = cluster.send("restart_on_host", DB, "gamma", "", True)
+    request = cluster.send("restart_programs", DB, "", "gamma", "", 0, True)
     cluster.until(lambda: bool(cluster.pids(DB, ProcessState.STOPPING)))
     assert cluster.do("stop_process", DB, True) == ""
     assert "a later command" in cluster.result(request)
@@ -299,14 +304,14 @@ def test_the_stop_of_a_group_on_one_host_succeeds_with_a_duplicate(
     cluster: HostCommandWorld,
 ) -> None:
     cluster.duplicate(DB, "gamma")
-    assert cluster.do("stop_on_host", "shop:*", "gamma", True) == ""
+    assert cluster.do("stop_programs", "shop:*", "gamma", True) == ""
     assert (cluster.where(DB), cluster.where(WEB)) == (["alpha"], ["alpha", "beta"])
 
 
 def test_a_stopped_replica_stays_stopped_after_agent_restarts_and_a_reboot(
     cluster: HostCommandWorld,
 ) -> None:
-    assert cluster.do("stop_on_host", WEB, "gamma", True) == ""
+    assert cluster.do("stop_programs", WEB, "gamma", True) == ""
     before = cluster.pids(WEB)
     for host in cluster.hosts.values():
         host.kill_agent()
@@ -317,14 +322,14 @@ def test_a_stopped_replica_stays_stopped_after_agent_restarts_and_a_reboot(
     cluster.hosts["gamma"].reboot(2.0)
     cluster.pass_time(SETTLE_S)
     assert cluster.pids(WEB) == before
-    assert cluster.do("start_on_host", WEB, "gamma", "", True) == ""
+    assert cluster.do("start_programs", WEB, "", "gamma", "", False, True) == ""
     assert cluster.where(WEB) == list(HOSTS)
 
 
 def test_a_start_on_one_host_leaves_the_other_replicas_stopped(cluster: HostCommandWorld) -> None:
     assert cluster.do("stop_application", "shop", True) == ""
-    assert cluster.do("start_on_host", WEB, "beta", "", True) == ""
-    assert cluster.do("start_on_host", DB, "gamma", "", True) == ""
+    assert cluster.do("start_programs", WEB, "", "beta", "", False, True) == ""
+    assert cluster.do("start_programs", DB, "", "gamma", "", False, True) == ""
     cluster.pass_time(5.0)
     assert (cluster.where(WEB), cluster.where(DB)) == (["beta"], ["gamma"])
 
@@ -347,7 +352,7 @@ def test_keep_stops_the_copies_on_all_other_hosts(cluster: HostCommandWorld, hos
 def test_keep_fails_if_the_copy_ends_before_the_master_decides(cluster: HostCommandWorld) -> None:
     cluster.duplicate(DB, "gamma")
     before = cluster.pids(DB)["alpha"]
-    deferred = handlers.perform(_context(cluster.agent("beta")), "keep_copy", (DB, "gamma", True))
+    deferred = request_of(_context(cluster.agent("beta")), "keep_copy", (DB, "gamma", True))
     assert isinstance(deferred, handlers.Deferred)
     cluster.supervisord("gamma").crash(_key(DB))
     cluster.pass_time(1.0)

@@ -26,17 +26,13 @@ RULES: Final = """<root><application name="shop">
   <program name="db"><start_sequence>1</start_sequence></program>
   <program name="web"><instances>each</instances><start_sequence>1</start_sequence></program>
 </application></root>"""
-PROGRAMS: Final = (
-    programs({"shop": ("db", "web")})
-    + "\n[ctlplugin:supvisors]\n"
-    + "supervisor.ctl_factory = supvisors.supervisorctl:make_supvisors_controller_plugin\n"
-)
+PROGRAMS: Final = programs({"shop": ("db", "web")})
 #: No host is declared lost because the machine is busy. Directors may pass extra arguments.
 OPTIONS: Final = "inactivity_ticks = 15\nsynchro_timeout = 120\ndirectors = alpha, beta, gamma"
 METHODS: Final = {
-    "start": "start_on_host",
-    "stop": "stop_on_host",
-    "restart": "restart_on_host",
+    "start": "start_programs",
+    "stop": "stop_programs",
+    "restart": "restart_programs",
     "move": "move_process",
     "keep": "keep_copy",
 }
@@ -93,7 +89,9 @@ def check_every_action(hosts: LiveCluster, send: Send) -> None:
 
 def test_per_host_actions_work_through_xml_rpc(hosts: LiveCluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
-        assert getattr(beta.supervisord.rpc().supvisors, METHODS[action])(name, host) is True
+        method = getattr(beta.supervisord.rpc().supvisors, METHODS[action])
+        result = method(name, "", host) if action in ("start", "restart") else method(name, host)
+        assert result is True or result["changed"]
 
     check_every_action(hosts, send)
 
@@ -133,21 +131,12 @@ def test_redundant_or_invalid_per_host_command_changes_nothing(
     assert pids(hosts, DB) == before
 
 
-def test_per_host_actions_work_through_supervisorctl(hosts: LiveCluster, beta: Host) -> None:
-    def send(action: str, name: str, host: str) -> None:
-        command = f"s{action}" if action in ("move", "keep") else f"s{action}_on_host"
-        done = beta.supervisord.run_ctl(command, name, host)
-        assert done.returncode == 0, done.stdout
-
-    check_every_action(hosts, send)
-
-
 def test_per_host_actions_work_through_rest(hosts: LiveCluster, beta: Host) -> None:
     def send(action: str, name: str, host: str) -> None:
         if action in ("move", "keep"):
             answer = beta.alice.post(f"processes/{name}/{action}", {"address": host})
         else:
-            answer = beta.alice.post(f"processes/{name}/hosts/{host}/{action}")
+            answer = beta.alice.post(f"programs/{name}/{action}", {"address": host})
         assert answer.json.get("done") is True, answer.json
 
     check_every_action(hosts, send)
@@ -159,7 +148,7 @@ def test_per_host_actions_work_through_the_python_client(hosts: LiveCluster, bet
             if action == "move":
                 preview = await client.plan_on_host(name, action, host)
                 assert preview["steps"][-1]["address"] == host
-            await getattr(client, METHODS[action])(name, host)
+            await getattr(client, METHODS[action])(name, address=host)
 
     check_every_action(hosts, lambda *params: asyncio.run(call(*params)))
 
@@ -201,8 +190,8 @@ def test_extra_arguments_apply_to_the_named_host_alone(
         return Path(f"/proc/{pid_of(hosts, name, host)}/cmdline").read_text().split("\0")[1:-1]
 
     rpc = beta.supervisord.rpc().supvisors
-    assert rpc.restart_on_host(name, "gamma", "7")
-    assert rpc.restart_on_host(name, "alpha")
+    assert rpc.restart_programs(name, "", "gamma", "7")["changed"]
+    assert rpc.restart_programs(name, "", "alpha")["changed"]
     assert (arguments("alpha"), arguments("gamma")) == (["1000"], ["1000", "7"])
 
 
@@ -213,13 +202,15 @@ def test_restart_on_host_restarts_a_duplicate_or_http_server_only_on_the_named_h
     hosts.by_name["gamma"].rpc().supervisor.startProcess(DB)
     wait_copies(hosts, DB, ["alpha", "gamma"])
     first, _, second = pids(hosts, DB)
-    assert rpc.restart_on_host(DB, "gamma")
+    assert rpc.restart_programs(DB, "", "gamma")["changed"]
     assert pid_of(hosts, DB, "gamma") not in (0, second)
-    assert rpc.stop_on_host(DB, "gamma")
+    assert rpc.stop_programs(DB, "gamma")["changed"]
     assert pids(hosts, DB) == [first, 0, 0]
 
     pid = beta.pid()
-    assert hosts.by_name["gamma"].rpc().supvisors.restart_on_host(HTTP_PROGRAM, "beta")
+    assert (
+        hosts.by_name["gamma"].rpc().supvisors.restart_programs(HTTP_PROGRAM, "", "beta")["changed"]
+    )
     wait_for(lambda: beta.pid() not in (0, pid), hosts.logs)
 
 

@@ -81,7 +81,11 @@ def shared(module_host: LiveHost) -> LiveHost:
 
 @pytest.mark.parametrize(
     ("method", "params"),
-    [("stop_process", (AGENT,)), ("restart_process", ("", AGENT)), ("rolling_restart", (AGENT,))],
+    [
+        ("stop_process", (AGENT,)),
+        ("restart_process", ("", AGENT)),
+        ("restart_programs", (AGENT, "", "", "", 1)),
+    ],
 )
 @pytest.mark.also_in("live-long")
 def test_cluster_commands_cannot_stop_or_restart_the_agent(

@@ -110,7 +110,11 @@ def shop(hosts: LiveCluster) -> dict[str, tuple[str, int]]:
 def restarted(hosts: LiveCluster) -> None:
     before = shop(hosts)
     begin = now()
-    assert hosts.by_name["gamma"].rpc().supvisors.rolling_restart("shop:*", 2, True) is True
+    assert (
+        hosts.by_name["gamma"]
+        .rpc()
+        .supvisors.restart_programs("shop:*", "", "", "", 2, True)["changed"]
+    )
     after = shop(hosts)
     assert {n: where for n, (where, _) in before.items()} == {
         n: where for n, (where, _) in after.items()
@@ -124,7 +128,7 @@ def restarted_until_one_fails(hosts: LiveCluster) -> None:
     before = shop(hosts)
     begin = now()
     with pytest.raises(Fault, match=r"ABNORMAL_TERMINATION.*shop:mailer: it does not start on"):
-        hosts.by_name["gamma"].rpc().supvisors.rolling_restart("shop:*", 1, True)
+        hosts.by_name["gamma"].rpc().supvisors.restart_programs("shop:*", "", "", "", 1, True)
     after = shop(hosts)
     assert all(after[name] != before[name] for name in SHOP[:2])
     assert "mailer" not in after

@@ -73,9 +73,9 @@ def test_restart_that_waits_for_a_master_does_not_override_the_stop_of_an_unmana
     plain = f"{PLAIN}:{PLAIN}"
     hosts.kill_host("alpha")
     with ThreadPoolExecutor() as pool:
-        restart = pool.submit(beta.rpc().supvisors.restart_on_host, plain, "gamma", "", True)
+        restart = pool.submit(beta.rpc().supvisors.restart_programs, plain, "", "gamma")
         wait_for(lambda: "action=request" in beta.agent_log(), beta.agent_log)
-        assert beta.rpc().supvisors.stop_on_host(plain, "gamma", True)
+        assert beta.rpc().supvisors.stop_programs(plain, "gamma", True)["changed"]
         with pytest.raises(xmlrpc.client.Fault):
             restart.result()
     hosts.wait_agreement("beta", "gamma")
@@ -92,6 +92,6 @@ def test_stop_that_waits_for_a_master_is_repeated_after_the_stop_of_another_prog
     with ThreadPoolExecutor() as pool:
         stop = pool.submit(beta.rpc().supvisors.stop_application, "shop", True)
         wait_for(lambda: beta.agent_log().count("action=request") > requests, beta.agent_log)
-        assert beta.rpc().supvisors.stop_on_host(f"{PLAIN}:{PLAIN}", "gamma", True)
+        assert beta.rpc().supvisors.stop_programs(f"{PLAIN}:{PLAIN}", "gamma", True)["changed"]
         assert stop.result()
     assert copies(hosts, WEB, "beta", "gamma") == []

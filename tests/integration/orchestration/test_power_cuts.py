@@ -49,7 +49,7 @@ def test_rolling_restart_continues_after_master_loses_power(scenario: Scenario) 
         scenario.wait_running(namespec)
     scenario.hold(second)
     result = scenario.background.submit(
-        scenario.supvisors("gamma").rolling_restart, "shop:*", 1, True
+        scenario.supvisors("gamma").restart_programs, "shop:*", "", "", "", 1, True
     )
     scenario.wait_recorded("stopping", second)
     scenario.wait_recorded("started", first, 2)
@@ -65,7 +65,7 @@ def test_rolling_restart_continues_after_master_loses_power(scenario: Scenario) 
     )
     scenario.release(second)
     scenario.wait(result.done, "the restart command returns")
-    assert result.result() is True
+    assert result.result()["changed"]
     for namespec in namespecs:
         scenario.wait_recorded("started", namespec, 2)
     scenario.assert_never(

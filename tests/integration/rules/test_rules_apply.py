@@ -211,17 +211,6 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         assert loading(hosts, "alpha") == 3
 
 
-def test_supervisorctl_applies_the_configured_file_but_no_empty_file(tmp_path: Path) -> None:
-    (tmp_path / "rules.xml").write_text("<root/>")
-    options = f"rules_file = {tmp_path}/rules.xml"
-    factory = "supvisors.supervisorctl:make_supvisors_controller_plugin"
-    plugin = f"[ctlplugin:supvisors]\nsupervisor.ctl_factory = {factory}\n"
-    with cluster(tmp_path, names=("alpha",), options=options, programs=plugin) as hosts:
-        hosts.start()
-        assert "alpha: applied" in hosts.by_name["alpha"].ctl("sreload_rules")
-        assert "is empty" in hosts.by_name["alpha"].ctl("sapply_rules", os.devnull)
-
-
 def test_a_pair_keeps_its_latest_changes_if_the_outdated_host_boots_first(tmp_path: Path) -> None:
     options = f"{QUICK}\nstate_dir = %(here)s/state"
     written = programs({"station": ("radio", "mast")})

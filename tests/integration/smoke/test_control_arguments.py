@@ -95,7 +95,7 @@ def test_local_extra_arguments_are_accepted_only_for_a_start_on_the_callers_host
                 rpc.start_process("LOCAL", "app:server", "rejected", True)
             assert rpc.restart_process("LOCAL", "app:server", "", True)
             assert arguments(hosts, name) == ["one"]
-            assert rpc.restart_on_host("app:server", name, "two", True)
+            assert rpc.restart_programs("app:server", "", name, "two")["changed"]
             assert arguments(hosts, name) == ["two"]
             assert rpc.stop_process("app:server", True)
             assert rpc.start_any_process("LOCAL", "app:s.*", "three", True) == "app:server"

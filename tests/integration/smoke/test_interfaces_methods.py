@@ -37,7 +37,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
 # --- queries -------------------------------------------------------------------------------
 
 INFORMS: Final = [
-    (Call("get_api_version", (), "supervisorctl sversion"), "2"),
+    (Call("get_api_version", (), "supervisorctl sversion"), "3"),
     (Call("get_supvisors_state", (), "status --json"), "OPERATION"),
     (Call("get_master_address", (), "supervisorctl smaster"), "alpha"),
     (Call("get_strategies", (), "supervisorctl sstrategies"), "LESS_LOADED"),
@@ -59,9 +59,7 @@ INFORMS: Final = [
     (Call("why_application", ("app",), "why app --brief"), "app:base"),
     (Call("tail_process", ("app:base", "", "stdout", 100), "tail app:base"), "written"),
     (
-        Call(
-            "read_output", ("app:base", "", "stdout", 0, 100, ""), "supervisorctl soutput app:base"
-        ),
+        Call("read_output", ("app:base", "", "stdout", 0, 100, ""), "tail app:base"),
         "written",
     ),
     (Call("plan_start", (IDLE, "CONFIG"), f"what-if start {IDLE}"), "alpha"),
@@ -70,7 +68,7 @@ INFORMS: Final = [
     (Call("plan_stop_all", (), "what-if stop --all"), "app:base"),
     (Call("plan_start_any", ("idle", "CONFIG"), "what-if start --any idle"), IDLE),
     (Call("plan_restart", ("app", "CONFIG"), "what-if restart app"), "app:base"),
-    (Call("plan_rolling_restart", ("app:*", 1), "what-if restart app --rolling 1"), "app:base"),
+    (Call("plan_restart", ("app:*", "", "", "", 1), "what-if restart app --rolling 1"), "app:base"),
     (Call("plan_drain", ("alpha",), "what-if drain alpha"), "app:base"),
     (Call("plan_loss", ("alpha",), "what-if loss alpha"), "is the master"),
     (Call("get_dump", (), "debug dump"), "app:base"),
@@ -233,7 +231,7 @@ CONTROLS: Final = [
         renews=True,
     ),
     Case(
-        Call("rolling_restart", ("other:*", 1, True), "restart other --rolling 1"),
+        Call("restart_programs", ("other:*", "", "", "", 1, True), "restart other --rolling 1"),
         started,
         runs("alpha"),
         renews=True,
@@ -305,7 +303,7 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
         "preview_removal",
     }  # tests/integration/membership/test_removal.py
     # tests/integration/commands/test_one_host.py
-    tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
+    tried_here |= {"start_on_host", "plan_on_host"}
     tried_here |= {"move_process", "keep_copy"}
     tried_here |= {"get_backup", "restore_backup"}  # tests/integration/storage/test_backup.py
     tried_here.add("scale")  # tests/integration/control/test_scale.py

@@ -49,9 +49,8 @@ def test_supervisorctl_queries_print_the_cluster_state(serving: LiveHost) -> Non
     assert "starting_strategy: CONFIG" in ctl(serving, "sstrategies")
     assert "application_name: camera" in ctl(serving, "sapplication_rules", "camera")
     assert "process_name: camera" in ctl(serving, "sprocess_rules", "camera")
-    assert ctl(serving, "splans") == ctl(serving, "sconflicts") == "none\n"
+    assert ctl(serving, "sconflicts") == "none\n"
     assert f"why: {BY_AUTOSTART.text}" in ctl(serving, "swhy", "camera")
-    assert f"cause: {BY_AUTOSTART.text}" in ctl(serving, "sprocess_facts", "camera")
     serving.wait_output("camera", "seen")
     assert ctl(serving, "stail", "--bytes=5", "camera") == "seen\n"
     assert "supvisors commands" in ctl(serving, "help")
@@ -74,8 +73,8 @@ def test_supervisorctl_errors_set_the_matching_exit_status(serving: LiveHost) ->
     )
     stopped = ctl(serving, "sstop_process", "radio", status=LSBInitExitStatuses.NOT_RUNNING)
     assert "NOT_RUNNING" in stopped
-    words = ctl(serving, "sfence", status=LSBInitExitStatuses.INVALID_ARGS)
-    assert "<address> is missing" in words
+    words = ctl(serving, "senable", status=LSBInitExitStatuses.INVALID_ARGS)
+    assert "<namespec> is missing" in words
 
 
 def test_supvisorsctl_prints_the_classic_columns_without_a_configuration(serving: LiveHost) -> None:

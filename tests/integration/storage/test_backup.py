@@ -9,7 +9,7 @@ from typing import Any, Final
 import pytest
 
 from tests.support.live.cluster import LiveCluster, pause
-from tests.support.live.harness import serving, wait_for
+from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, programs, wait_copies
 from tests.support.live.topologies import in_topology, run, wait_digest
 
@@ -150,14 +150,3 @@ def test_restore_recovers_the_state_after_all_hosts_were_rebuilt(tmp_path: Path)
         assert (tmp_path / "jobs").read_text().split() == ["migrate", "migrate", "report"]
         hosts.wait_address("far", "ISOLATED", "alpha")
         wait_for(lambda: "new" in hosts.status("gamma")["absent"], hosts.logs)
-
-
-def test_supervisorctl_backs_up_and_restores_a_single_host(tmp_path: Path) -> None:
-    rules = tmp_path / "new.xml"
-    rules.write_text(RULES.replace("beta,", ""))
-    file = tmp_path / "backup.json"
-    with serving(tmp_path, f"{written(tmp_path)}\n{CTL_PLUGIN}") as host:
-        wait_for(lambda: "OPERATION" in host.ctl("sstate"), host.agent_log)
-        assert "alpha: applied" in host.ctl("sapply_rules", str(rules))
-        file.write_text(host.ctl("sbackup"))
-        assert "changes: none" in host.ctl("srestore", str(file))

@@ -152,8 +152,18 @@ def test_cross_site_requests_may_only_navigate_to_the_web_ui(host: Host) -> None
     host.anonymous.get("/", **cross | {"Sec_Fetch_Mode": "no-cors"}).assert_error(403)
 
 
-@pytest.mark.parametrize("action", ["disable", "stop", "restart", "rolling-restart"])
-def test_stopping_the_http_servers_of_all_hosts_is_rejected(host: Host, action: str) -> None:
-    host.alice.post(f"processes/supvisors_http:*/{action}").assert_error(
+@pytest.mark.parametrize(
+    ("route", "body"),
+    [
+        ("processes/{}/disable", {}),
+        ("processes/{}/stop", {}),
+        ("processes/{}/restart", {}),
+        ("programs/{}/restart", {"rolling": 1}),
+    ],
+)
+def test_stopping_the_http_servers_of_all_hosts_is_rejected(
+    host: Host, route: str, body: dict[str, int]
+) -> None:
+    host.alice.post(route.format("supvisors_http:*"), body).assert_error(
         409, "every host", "--address"
     )

@@ -39,7 +39,7 @@ def call(caller: Caller, method: str, path: str) -> Response:
         return caller.post(path)
     query = "?seconds=600" if path.endswith("cluster/history") else ""
     if "/plans/on-host/" in path:
-        query = "?action=restart&address=alpha"
+        query = "?action=move&address=alpha"
     if path.endswith("/plans/start-any"):
         query = "?pattern=radio"
     return caller.call(method.upper(), path + query, Accept="application/json")

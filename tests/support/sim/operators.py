@@ -17,6 +17,7 @@ from supvisors.domain.model import ConciliationStrategy, StartingStrategy
 from tests.support.bus.memory_bus import DeliveryRule
 from tests.support.checker.history import Action, Command, History, Result, application_of
 from tests.support.checker.slots import APPLICATION_ACTIONS
+from tests.support.command_requests import request_of
 from tests.support.sim.host import Agent, Host
 from tests.support.sim.invariant import InvariantError
 from tests.support.sim.scheduler import Scheduler
@@ -285,7 +286,15 @@ class Operators:
             Action.START_HERE: ("start_args", target, "", waits),
             Action.STOP: ("stop_process", target, waits),
             Action.RESTART: ("restart_process", strategy, target, "", waits),
-            Action.ROLLING_RESTART: ("rolling_restart", target, command.at_a_time, waits),
+            Action.ROLLING_RESTART: (
+                "restart_programs",
+                target,
+                "",
+                "",
+                "",
+                command.at_a_time,
+                waits,
+            ),
             Action.ENABLE: ("enable", target),
             Action.DISABLE: ("disable", target),
             Action.START_APPLICATION: ("start_application", strategy, target, waits),
@@ -321,7 +330,7 @@ class Operators:
 
     def _execute(self, call: _Call, method: str, params: tuple[object, ...]) -> None:
         try:
-            deferred = handlers.perform(_context(call.executor), method, params)
+            deferred = request_of(_context(call.executor), method, params)
         except handlers.CommandRejectedError:
             return
         assert isinstance(deferred, handlers.Deferred), f"{method} must be handled by the core"

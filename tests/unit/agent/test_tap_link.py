@@ -354,7 +354,8 @@ async def test_results_are_matched_to_commands_in_any_order(path: str) -> None:
     [
         ("NO_FILE", "NO_FILE: can't find command 'web'", "can't find command 'web'"),
         ("ALREADY_STARTED", "ALREADY_STARTED: g:n", "g:n: already started"),
-        ("SHUTDOWN_STATE", "SHUTDOWN_STATE", "SHUTDOWN_STATE"),
+        ("SHUTDOWN_STATE", "SHUTDOWN_STATE", "supervisord is stopping or reloading"),
+        ("NO_FILE", "NO_FILE", "no file"),
     ],
 )
 @async_test

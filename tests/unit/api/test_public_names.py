@@ -1,4 +1,4 @@
-"""The words that version 2.0 has removed stay out of public names."""
+"""Words that the glossary has replaced stay out of public names."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ SOURCES = Path(supvisors.__file__).parent
 WORDS = re.compile(r"(?<![a-z])(s?board|happenings?|site|cure|orders|hub)(?![a-z])", re.IGNORECASE)
 #: Terms of HTTP and Python.
 ORDINARY = re.compile(r"(cross|same|fetch)-site|site-packages", re.IGNORECASE)
-#: These modules name the replacements of removed names.
-EXEMPT = {"base/removed.py", "cli/command_table.py", "supervisorctl/__init__.py"}
 
 
 def test_openapi_document_has_no_removed_word() -> None:
@@ -25,8 +23,6 @@ def test_no_key_option_metric_or_file_name_has_a_removed_word() -> None:
     """In the sources, such a name is a string without spaces, or an annotated name."""
     found = []
     for path in SOURCES.rglob("*.py"):
-        if str(path.relative_to(SOURCES)) in EXEMPT:
-            continue
         for node in ast.walk(ast.parse(path.read_text())):
             match node:
                 case ast.Constant(str(name)) | ast.AnnAssign(ast.Name(name)):

@@ -11,7 +11,7 @@ import pytest
 import typer
 
 from supvisors import __version__
-from supvisors.cli.command_table import COMMANDS, REMOVED, import_command
+from supvisors.cli.command_table import COMMANDS, import_command
 from supvisors.config import OPTIONS
 from tests.support.cli.harness import TIMEOUT_S, check_one_line, run, run_in_new_interpreter
 
@@ -94,25 +94,6 @@ def test_subcommands_that_contact_supervisord_accept_the_conf_option(words: str)
 @pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "top", *HOLDERS}))
 def test_every_command_has_a_json_option(name: str) -> None:
     assert "--json" in run(name, "--help").stdout
-
-
-@pytest.mark.parametrize("name", REMOVED)
-def test_a_removed_command_names_its_replacement_whatever_its_arguments(name: str) -> None:
-    *group, last = name.split()
-    for args in ([last], [last, "--help"], ["-c", "missing.conf", last, "web", "--unknown"]):
-        check_one_line(run(*group, *args), 2, "removed", f"'supvisors {REMOVED[name]}'")
-
-
-@pytest.mark.parametrize("name", REMOVED)
-def test_a_removed_command_is_neither_listed_nor_completed(name: str) -> None:
-    *group, last = name.split()
-    assert f"\n  {last}  " not in run(*group, "--help").stdout
-    done = run(
-        _SUPVISORS_COMPLETE="complete_bash",
-        COMP_WORDS=f"supvisors {name}",
-        COMP_CWORD=str(len(group) + 1),
-    )
-    assert (done.stdout.split(), done.stderr) == ([], "")
 
 
 def test_the_help_of_check_explains_every_option() -> None:

@@ -101,25 +101,11 @@ def run(
             "n: will be started",
         ),
         ("sstop_process g:*", ("stop_process", "g:*", True), "g:*: stopped"),
-        (
-            "srolling_restart --at-a-time=2 g:*",
-            ("rolling_restart", "g:*", 2, True),
-            "g:*: restarted",
-        ),
         ("sconciliate 3", ("conciliate", 3), "3: conciliation started"),
         ("sconciliate", ("conciliate", ""), "conciliation started"),
         ("sconciliate STOP", ("conciliate", "STOP"), "STOP: conciliation started"),
         ("senable g:n", ("enable", "g:n"), "g:n: enabled"),
         ("sdisable g:n", ("disable", "g:n"), "g:n: disabled"),
-        ("sdrain --nowait beta", ("drain", "beta", False), "beta: will be drained"),
-        ("sundrain beta", ("undrain", "beta"), "beta: undrained"),
-        ("sremove_addresses --only-dead a,b", ("remove_addresses", "a,b", True), "a,b: removed"),
-        ("sfence beta", ("fence", "beta"), "beta: fenced"),
-        ("sunfence beta", ("unfence", "beta"), "beta: unfenced"),
-        ("spromote beta", ("promote", "beta"), "beta: promoted"),
-        ("sdemote beta", ("demote", "beta"), "beta: demoted"),
-        ("sabsent beta", ("absent", "beta"), "beta: absent"),
-        ("srecover_quorum", ("recover_quorum",), "the reachable directors are taking over"),
         ("srestart", ("restart",), "restarting"),
         ("sshutdown", ("shutdown",), "shutting down"),
     ],
@@ -157,7 +143,7 @@ def test_tail_output_is_printed_unchanged(server: Server, line: str, call: tuple
         ("sstop_process --strategy=STOP n", "unknown option --strategy"),
         ("sstop_process --nowait=1 n", "invalid option --nowait=1. Hint: use --nowait"),
         ("sstart_process --strategy n", "invalid option --strategy. Hint: use --strategy=STRATEGY"),
-        ("srolling_restart --at-a-time=two n", "--at-a-time=two: invalid literal"),
+        ("stail --bytes=two n", "--bytes=two: invalid literal"),
     ],
 )
 def test_invalid_arguments_are_rejected_with_the_usage(server: Server, line: str, why: str) -> None:
@@ -168,10 +154,9 @@ def test_invalid_arguments_are_rejected_with_the_usage(server: Server, line: str
     assert (status, server.calls) == (LSBInitExitStatuses.INVALID_ARGS, [])
 
 
-@pytest.mark.parametrize("action", ["start", "stop", "restart"])
-def test_a_plan_takes_the_name_as_an_argument(server: Server, action: str) -> None:
-    assert run(server, f"splan_{action} shop")[1] == LSBInitExitStatuses.SUCCESS
-    assert server.calls[0][:2] == (f"plan_{action}", "shop")
+def test_a_plan_takes_the_name_as_an_argument(server: Server) -> None:
+    assert run(server, "splan_start shop")[1] == LSBInitExitStatuses.SUCCESS
+    assert server.calls[0][:2] == ("plan_start", "shop")
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -224,9 +209,9 @@ def test_a_fault_is_printed_with_its_reason(server: Server, fault: str, status: 
 
 
 def test_a_supervisord_without_the_plugin_is_reported_with_a_hint(server: Server) -> None:
-    server.answers["get_plans"] = Fault(Faults.UNKNOWN_METHOD, "UNKNOWN_METHOD")
-    printed, status = run(server, "splans")
-    assert "has no method supvisors.get_plans. Hint: add [rpcinterface:supvisors]" in printed
+    server.answers["get_conflicts"] = Fault(Faults.UNKNOWN_METHOD, "UNKNOWN_METHOD")
+    printed, status = run(server, "sconflicts")
+    assert "has no method supvisors.get_conflicts. Hint: add [rpcinterface:supvisors]" in printed
     assert status == LSBInitExitStatuses.UNIMPLEMENTED_FEATURE
 
 

@@ -21,6 +21,7 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome
 from tests.support.agent.contexts import context_for
+from tests.support.command_requests import request_of
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.health import (
     ABSENT,
@@ -62,7 +63,7 @@ def press(cluster: ExecutingCluster, label: str) -> None:
     spec = SPECS[action["command"]]
     params = [action["params"].get(each.name, each.default) for each in spec.parameters]
     context = context_for(cluster.view(host), cluster.nodes[host].core.rules)
-    result = perform(context, spec.name, params)
+    result = request_of(context, spec.name, params)
     assert isinstance(result, Deferred | Immediate)
     cluster.handle_input(
         host, result.make_input(1) if isinstance(result, Deferred) else result.input_

@@ -174,13 +174,11 @@ def test_a_plan_that_keeps_recurring_is_listed_only_a_few_times(
     assert entries(history)[-1][1] == "stop began"
 
 
-def test_code_is_stored_and_rows_of_version_1_0_have_none() -> None:
+def test_code_is_stored_with_its_entry() -> None:
     history = SystemHistory(None)
     history.add(note("host_lost", address="b", processes="shop:db"))
     (entry,) = history.since(0)
     assert (entry.code, HistoryEntry.from_row(*entry.row())) == ("host_lost", entry)
-    old = HistoryEntry.from_row(1, "loss!", "b", "is lost", "")
-    assert (old.kind, old.is_failure, old.code) == ("loss", True, "")
 
 
 def test_the_codes_that_are_logged_are_exactly_those_with_a_template() -> None:

@@ -7,7 +7,6 @@ import socket
 from contextlib import closing
 from itertools import count
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -46,22 +45,6 @@ def test_invalid_value_is_recorded_and_has_no_other_effect(name: str, value: str
     received = Notifications(30)
     received.apply(name, value, 100.0)
     assert received == Notifications(30, invalid=name)
-
-
-def test_a_running_plugin_of_version_1_can_use_the_socket(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    calls: list[str] = []
-    on_ready: Any = lambda: calls.append("ready")  # noqa: E731
-    notify = NotifySocket(Guard(), 5, lambda: 7.0, on_ready, lambda: None)
-    with closing(notify), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
-        notify.open(".", None, {})
-        sender.sendto(b"READY=1", next(tmp_path.iterdir()).name)
-        notify.handle_read_event()
-        assert notify.is_reachable()
-        assert (notify.watchdog_s, notify.pinged_s) == (5, 7.0)
-        assert (calls, notify.is_ready, notify.is_triggered) == (["ready"], True, False)
 
 
 def test_the_plugin_has_no_late_imports_that_an_upgrade_could_replace() -> None:

@@ -387,10 +387,11 @@ def test_fence_and_absent_commands_produce_one_core_input(
         ),
         (
             VIEW,
-            "rolling_restart",
-            ["web:*", "2", True],
+            "restart_programs",
+            ["web:*", "", "", "", "2", True],
             "INCORRECT_PARAMETERS",
-            "wrong parameters: rolling_restart takes string, int, boolean",
+            "wrong parameters: restart_programs takes "
+            "string, string or int, string, string, int, boolean",
         ),
         (EMPTY, "fence", ["beta"], "BAD_NAME", "no host is named 'beta'; known: none"),
     ],

@@ -30,6 +30,7 @@ from supvisors.domain.model import (
     SupvisorsStatus,
 )
 from tests.support.agent.contexts import VIEW, WEB_2, context_for
+from tests.support.command_requests import request_of
 from tests.support.core.fixed_rules import FixedRules
 
 RULES = FixedRules(
@@ -108,8 +109,8 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
         ),
         (
             CONTEXT,
-            "rolling_restart",
-            ["web:*", 2, True],
+            "restart_programs",
+            ["web:*", "", "", "", 2, True],
             master_request("rolling_restart", "web:web_1", at_a_time=2),
         ),
         (
@@ -172,8 +173,8 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
         ),
         (
             CONTEXT,
-            "restart_on_host",
-            ["web:*", "alpha", "-v", False],
+            "restart_programs",
+            ["web:*", "", "alpha", "-v", 0, False],
             master_request(
                 "restart_process", "web:web_1", argument="-v", address="alpha", wait=False
             ),
@@ -207,7 +208,7 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
 def test_control_command_produces_one_core_input(
     context: CommandContext, name: str, params: list[object], asked: Input
 ) -> None:
-    wait = perform(context, name, params)
+    wait = request_of(context, name, params)
     assert isinstance(wait, Deferred)
     assert wait.make_input(5) == asked
     gives_text = name == "tail_process"
@@ -216,7 +217,7 @@ def test_control_command_produces_one_core_input(
 
 
 def asked_for(context: CommandContext, name: str, *params: object) -> Any:
-    wait = perform(context, name, params)
+    wait = request_of(context, name, params)
     assert isinstance(wait, Deferred)
     return wait.make_input(5)
 
@@ -236,7 +237,7 @@ def test_strategy_numbers_are_those_of_classic_supvisors() -> None:
     for number, name in conciliation.items():
         assert asked_for(CONFLICT, "conciliate", number).wanted.strategy == name
     with pytest.raises(CommandRejectedError, match="USER"):
-        perform(CONFLICT, "conciliate", [2])
+        request_of(CONFLICT, "conciliate", [2])
 
 
 @pytest.mark.parametrize("allowed", list(ExtraArgs))
@@ -248,15 +249,16 @@ def test_extra_arguments_are_accepted_only_if_the_policy_allows_them(allowed: Ex
     ways: dict[tuple[Any, ...], bool] = {
         ("start_args", "web:web_1", "-v", True): allowed is not ExtraArgs.NONE,
         ("start_process", "LOCAL", "web:web_1", "-v", True): allowed is not ExtraArgs.NONE,
-        ("start_on_host", "web:web_1", "alpha", "-v", True): allowed is not ExtraArgs.NONE,
-        ("start_on_host", "web:web_1", "beta", "-v", True): allowed is ExtraArgs.ALL,
+        ("start_programs", "web:web_1", "", "alpha", "-v", False, True): allowed
+        is not ExtraArgs.NONE,
+        ("start_programs", "web:web_1", "", "beta", "-v", False, True): allowed is ExtraArgs.ALL,
     }
     for (name, *params), may in ways.items():
         if may:
             assert asked_for(context, name, *params)
         else:
             with pytest.raises(CommandRejectedError, match="web:web_1 accepts"):
-                perform(context, name, params)
+                request_of(context, name, params)
 
 
 def test_a_disabled_process_is_left_out_of_the_start_of_a_group() -> None:
@@ -303,9 +305,9 @@ OF_MASTER: list[tuple[str, list[object]]] = [
     ("restart_application", ["", "web", True]),
     ("start_process", ["", "web:web_1", "", True]),
     ("restart_process", ["", "web:web_1", "", True]),
-    ("rolling_restart", ["web:*", 1, True]),
-    ("start_on_host", ["web:web_2", "beta", "", True]),
-    ("restart_on_host", ["web:web_1", "alpha", "", True]),
+    ("restart_programs", ["web:*", "", "", "", 1, True]),
+    ("start_programs", ["web:web_2", "", "beta", "", False, True]),
+    ("restart_programs", ["web:web_1", "", "alpha", "", 0, True]),
     ("move_process", ["web:web_1", "beta", True]),
     ("keep_copy", ["web:web_1", "alpha", True]),
     ("conciliate", ["STOP"]),
@@ -318,9 +320,8 @@ STARTING = {
     "restart_application",
     "start_process",
     "restart_process",
-    "rolling_restart",
-    "start_on_host",
-    "restart_on_host",
+    "start_programs",
+    "restart_programs",
     "move_process",
     "drain",
 }
@@ -328,13 +329,13 @@ STARTING = {
 
 def rejection(context: CommandContext, name: str, *params: object) -> tuple[str, str]:
     with pytest.raises(CommandRejectedError) as error:
-        perform(context, name, params)
+        request_of(context, name, params)
     assert hasattr(Faults, error.value.fault), "supervisorctl ends at one that it does not know"
     return error.value.fault, error.value.text
 
 
 def test_stop_application_stops_processes_directly_without_a_master() -> None:
-    wait = perform(NO_MASTER, "stop_application", ["web", True])
+    wait = request_of(NO_MASTER, "stop_application", ["web", True])
     assert isinstance(wait, Deferred)
     order = wait.make_input(7)
     assert isinstance(order, MasterRequest)
@@ -380,7 +381,7 @@ def test_command_that_starts_processes_is_rejected_without_a_quorum(
 def test_direct_command_needs_neither_master_nor_quorum(context: CommandContext) -> None:
     assert asked_for(context, "stop_process", "web:web_1", True)
     assert asked_for(of(context, infos=knows("web:web_1")), "start_args", "web:web_1", "", True)
-    assert asked_for(of(context, infos=knows("web:web_1")), "stop_on_host", "web:*", "alpha", True)
+    assert asked_for(of(context, infos=knows("web:web_1")), "stop_programs", "web:*", "alpha", True)
     assert asked_for(context, "disable", "web:web_1")
 
 
@@ -477,8 +478,8 @@ UNMANAGED = (
         ),
         (
             disabled("web:web_1", "web:web_2"),
-            "rolling_restart",
-            ["web:*", 1, True],
+            "restart_programs",
+            ["web:*", "", "", "", 1, True],
             "FAILED",
             "web:* is disabled. Hint: run 'supvisors enable web:*' first",
         ),
@@ -491,15 +492,15 @@ UNMANAGED = (
         ),
         (
             CONTEXT,
-            "rolling_restart",
-            ["web:*", 0, True],
+            "restart_programs",
+            ["web:*", "", "", "", -1, True],
             "BAD_ARGUMENTS",
-            "cannot restart 0 processes at a time: the number must be 1 or more",
+            "cannot restart -1 processes at a time: the number must be 1 or more",
         ),
         (
             CONTEXT,
-            "rolling_restart",
-            ["web:web_2", 1, True],
+            "restart_programs",
+            ["web:web_2", "", "", "", 1, True],
             "NOT_RUNNING",
             "web:web_2 is not running on any host. Hint: start it with 'supvisors start web:web_2'",
         ),
@@ -634,5 +635,5 @@ def test_quorum_recovery_on_a_working_master_is_rejected_as_unnecessary() -> Non
 @pytest.mark.parametrize("arguments", ["--name O'Brien", '"', "a\\"])
 def test_a_restart_with_invalid_quoting_is_rejected_before_it_stops(arguments: str) -> None:
     with pytest.raises(CommandRejectedError) as error:
-        perform(CONTEXT, "restart_process", ["", "web:web_1", arguments, True])
+        request_of(CONTEXT, "restart_process", ["", "web:web_1", arguments, True])
     assert error.value.fault == "INCORRECT_PARAMETERS"

@@ -56,7 +56,7 @@ class Row(NamedTuple):
 TABLE: Final = [
     Row("start", "plain", {}, "plain is started", "+plain@alpha"),
     Row("start", "plain", {}, "plain is already running on alpha", ""),
-    Row("start", "plain", {"args": "5"}, "to apply --args, use 'supvisors restart plain'"),
+    Row("start", "plain", {"args": "5"}, "to apply 'args', restart"),
     Row("stop", "plain", {"address": "beta"}, "stopped on beta; it keeps running on alpha", ""),
     Row("restart", "plain", {}, "plain is restarted", "-plain@alpha +plain@alpha"),
     Row("start", "plain", {"here": True}, "plain is started on beta", "+plain@beta"),
@@ -65,10 +65,10 @@ TABLE: Final = [
     Row("stop", "plain", {}, "plain is already stopped", ""),
     Row("start", "late", {}, "late is started", "+one@alpha +two@alpha"),
     Row("restart", "late", {}, "a stop order but no start order"),
-    Row("restart", "late", {"args": "5"}, "--args applies to processes"),
+    Row("restart", "late", {"args": "5"}, "'args' applies to processes"),
     Row("stop", "late", {}, "late is stopped", "-one@alpha -two@alpha"),
     Row("restart", "late", {"rolling": 1}, "is not running on any host"),
-    Row("start", "shop", {"address": "beta"}, "--address applies to processes"),
+    Row("start", "shop", {"address": "beta"}, "'address' applies to processes"),
     Row("start", "shop", {"here": True}, "shop is started", "+db@beta +shop@beta"),
     Row("start", "shop", {}, "shop is already running on beta", ""),
     Row("start", "shop:db", {"address": "alpha"}, "its rule allows only one copy"),
@@ -80,11 +80,11 @@ TABLE: Final = [
     Row("stop", "db", {}, "Did you mean 'shop:db'?"),
     Row("start", "shop:db", {"address": "betta"}, "Did you mean 'beta'?"),
     Row("start", "shop", {"strategy": "FASTEST"}, "unknown starting strategy 'FASTEST'"),
-    Row("start", "shop:db", {"here": True, "strategy": "0"}, "--here cannot be combined"),
-    Row("start", "shop:db", {"here": True, "address": "beta"}, "--address cannot be combined"),
-    Row("restart", "shop:db", {"rolling": 1, "address": "beta"}, "--address cannot be combined"),
-    Row("restart", "shop:db", {"rolling": 1, "args": "5"}, "--rolling cannot be combined"),
-    Row("restart", "shop:db", {"rolling": 1, "strategy": "LOCAL"}, "--rolling cannot be combined"),
+    Row("start", "shop:db", {"here": True, "strategy": "0"}, "cannot be combined"),
+    Row("start", "shop:db", {"here": True, "address": "beta"}, "cannot be combined"),
+    Row("restart", "shop:db", {"rolling": 1, "address": "beta"}, "cannot be combined"),
+    Row("restart", "shop:db", {"rolling": 1, "args": "5"}, "cannot be combined"),
+    Row("restart", "shop:db", {"rolling": 1, "strategy": "LOCAL"}, "cannot be combined"),
 ]
 # fmt: on
 
@@ -107,11 +107,19 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[LiveClus
         yield hosts, http
 
 
+def check_names(row: Row, error: str, spelling: str) -> None:
+    """Require that an error about the options names each of them in the interface's spelling."""
+    if re.search("cannot be combined|applies to|to apply", row.text):
+        names = [name for name, value in row.options.items() if name != "json" and value != "LOCAL"]
+        assert all(spelling.format(name) in error for name in names), (row, error)
+
+
 def by_command_line(host: LiveHost, row: Row, *prefix: str) -> Outcome:
     options = [f"--{k}" if v is True else f"--{k}={v}" for k, v in row.options.items()]
     done = run(*prefix, row.action, row.name, *options, "-c", host.conf)
     is_usage = "cannot be combined" in row.text or "applies to" in row.text
     assert done.returncode in (0, 2 if is_usage else 1), done.stderr
+    check_names(row, done.stderr, "--{}")
     return done.returncode == 0, done.stderr if done.returncode else done.stdout
 
 
@@ -121,6 +129,7 @@ def by_xmlrpc(host: LiveHost, row: Row) -> Outcome:
     try:
         result = getattr(host.rpc().supvisors, spec.name)(row.name, *params)
     except Fault as fault:
+        check_names(row, fault.faultString, "'{}'")
         return False, fault.faultString
     assert result["changed"] == bool(row.changes)
     return True, result["message"]
@@ -129,6 +138,7 @@ def by_xmlrpc(host: LiveHost, row: Row) -> Outcome:
 def by_rest(http: Caller, row: Row) -> Outcome:
     response = http.post(f"programs/{row.name}/{row.action}", row.options)
     if response.status != 200:
+        check_names(row, response.json["detail"], "'{}'")
         return False, response.json["detail"]
     return response.json["done"], response.json["result"]["message"]
 
