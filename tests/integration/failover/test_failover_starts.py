@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from xmlrpc.client import Fault
 
 import pytest
@@ -121,3 +123,13 @@ def test_without_agent_and_master_only_the_home_starts_unfenced_programs(
     assert (copies(hosts, "shop:db"), copies(hosts, "shop:ip")) == (["hub"], [])
     ctl(hosts, "hub", "start supvisors")
     hosts.by_name["hub"].wait_state("shop:ip", "RUNNING")
+
+
+def test_start_that_the_master_reports_as_failed_has_one_fault_name(tmp_path: Path) -> None:
+    rules = '<root><application name="shop"><failover>together</failover></application></root>'
+    written = programs({"shop": ("db",)}, {"db": "false"}, {"db": "startsecs = 5"})
+    with managed(tmp_path, rules, written=written, names=("alpha",)) as hosts:
+        hosts.start()
+        hosts.by_name["alpha"].rpc().supvisors.stop_programs("shop")
+        text = fault_of_start(hosts, "alpha", "shop:db").faultString
+    assert re.findall(r"\b([A-Z_]+): ", text) == ["SPAWN_ERROR"], text
