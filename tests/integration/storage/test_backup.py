@@ -31,9 +31,6 @@ RULES: Final = """<root>
   </application>
 </root>
 """
-CTL_PLUGIN: Final = """[ctlplugin:supvisors]
-supervisor.ctl_factory = supvisors.supervisorctl:make_supvisors_controller_plugin
-"""
 TOOLS: Final = ("t_manual", "t_stopped_later", "t_stopped_locally", "t_started_later")
 
 

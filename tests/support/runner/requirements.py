@@ -26,8 +26,8 @@ PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
 OLD_SUPERVISOR = PEERS / "supervisor-4.2"
 AXE = ROOT / "ui/node_modules/axe-core/axe.min.js"
-#: The commit of release 1.0.0, from which the upgrade test builds the old package.
-COMMIT_1_0 = "0d32fb05327c86a5c8f022f90691e15325ddc875"
+#: The commit of release 2.0.0, from which the upgrade test builds the old package.
+COMMIT_2_0 = "e892fec07ae7a34631d277a2a7af9535e2c5b537"
 
 #: The make targets that `@pytest.mark.long` can name, and the environment variable each one sets.
 LONG_TARGETS = {
@@ -152,9 +152,9 @@ REQUIREMENTS = {
     ),
     "mmdebstrap": Requirement(_programs("mmdebstrap"), _apt("mmdebstrap")),
     "debian-12": Requirement(_is_debian_12, "run the tests on Debian 12 with Python 3.11"),
-    "release-1.0.0": Requirement(
-        lambda: _succeeds("git", "-C", str(ROOT), "cat-file", "-e", COMMIT_1_0),
-        f"use a Git clone that has commit {COMMIT_1_0[:8]}; "
+    "release-2.0.0": Requirement(
+        lambda: _succeeds("git", "-C", str(ROOT), "cat-file", "-e", COMMIT_2_0),
+        f"use a Git clone that has commit {COMMIT_2_0[:8]}; "
         "in a shallow clone, run 'git fetch --unshallow'",
     ),
     "micromamba": Requirement(_programs("micromamba"), "add micromamba to the PATH"),

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.agent.handlers import Deferred, Immediate, perform
+from supvisors.agent.handlers import Deferred, Immediate
 from supvisors.agent.handlers.health import health_fields, with_member_warnings
 from supvisors.api.table import SPECS
 from supvisors.core.explain.health import PROBLEMS_MAX, PROCESSES_MAX
