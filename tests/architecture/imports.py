@@ -53,9 +53,12 @@ _CORE_BASE = (
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
     "domain": _allow(standard=PURE | {"warnings"}),
-    "base": _allow(),
-    "runtime": _allow("base domain.patterns domain.runs"),
-    "config": _allow("domain base runtime", standard=PURE | {"hashlib", "shlex", "urllib"}),
+    "text": _allow(),
+    "files": _allow(),
+    "supervision": _allow("files text domain.patterns domain.runs"),
+    "config": _allow(
+        "domain files text supervision", standard=PURE | {"hashlib", "shlex", "urllib"}
+    ),
     "rules": _allow(
         "domain config",
         "lxml",
@@ -84,15 +87,19 @@ ALLOWED = {
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
     "core.replication": _core(_CORE_BASE),
     "core.cluster": _core(f"{_CORE_BASE} core.replication core.rulebook"),
-    "core.orchestration": _core(
-        f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
-        "core.plausibility"
+    "core.control_loop": _core(
+        f"{_CORE_BASE} core.cluster core.replication core.reconciler core.rulebook"
     ),
     "core.explain": _core(
-        f"{_CORE_BASE} core.view core.cluster core.orchestration core.reconciler core.rulebook"
+        f"{_CORE_BASE} core.view core.cluster core.control_loop core.reconciler core.rulebook"
     ),
     "core.operators": _core(
-        f"{_CORE_BASE} core.cluster core.orchestration core.reconciler core.rulebook"
+        f"{_CORE_BASE} core.cluster core.control_loop core.explain.texts core.reconciler "
+        "core.rulebook"
+    ),
+    "core.orchestration": _core(
+        f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
+        "core.plausibility core.control_loop core.explain core.operators"
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core(""),
@@ -103,48 +110,50 @@ ALLOWED = {
     "api.results": _allow(standard=PURE),
     "api.table": _allow("api.results api.roles", standard=PURE),
     "api": _allow("domain.notice wire", "msgspec", PURE),
-    "system": _allow("api config domain.notice base runtime", "psutil"),
-    "keys": _allow("base runtime system", "zmq"),
+    "daemon": _allow("api config domain.notice files text supervision", "psutil"),
+    "keys": _allow("files text supervision daemon", "zmq"),
     "storage": _allow(
-        "api config core.plausibility core.protocol keys domain base runtime system",
+        "api config core.plausibility core.protocol keys domain files text supervision daemon",
         "msgspec",
     ),
     "bus": _allow(
-        "core.plausibility core.protocol keys domain storage.table_format system",
+        "core.plausibility core.protocol keys domain storage.table_format daemon",
         "msgspec nats zmq",
     ),
-    "journal": _allow(
-        "bus core.protocol.messages core.protocol.outputs domain system wire", "msgspec"
-    ),
+    "journal": _allow("core.protocol.messages core.protocol.outputs domain daemon wire", "msgspec"),
     "publisher": _allow(
         "bus.zmq.curve core.protocol.messages core.protocol.outputs journal keys domain "
-        "system utils wire",
+        "daemon utils wire",
         "zmq",
     ),
     "agent.handlers": _allow(
-        "agent.dump api base.removed base.unknown_names "
+        "agent.dump api text.unknown_names "
         "core journal domain rules.checks rules.summary rules.table wire",
         "msgspec",
     ),
-    "plugin": _allow("api.roles api.table domain.notice domain.runs base runtime", "supervisor"),
-    "supervisorctl": _allow("api.table base", "supervisor"),
+    "plugin": _allow(
+        "api.roles api.table domain.notice domain.runs files text supervision", "supervisor"
+    ),
+    "supervisorctl": _allow("api.table files text", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),
     "floating_ip": _allow(),
     "agent": _allow(
-        "api bus config core journal keys domain publisher rules base runtime storage system wire",
+        "api bus config core journal keys domain publisher rules "
+        "files text supervision storage daemon wire",
         "msgspec psutil zmq",
     ),
-    "client": _allow("api domain base runtime utils wire", "supervisor zmq"),
+    "client": _allow("api domain files text supervision utils wire", "supervisor zmq"),
     "web": _allow(
-        "api client config domain base runtime storage.tokens system wire",
+        "api client config domain files text supervision storage.tokens daemon wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
-    "recording": _allow("core.protocol.outputs journal domain publisher system wire", "msgspec"),
+    "recording": _allow("core.protocol.outputs journal domain publisher daemon wire", "msgspec"),
     "cli": _allow(
         "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.invitation_port "
         "client config plugin.program_kind "
-        "keys domain plugin.config_hook plugin.rpc publisher recording rules base runtime "
-        "storage system "
+        "keys domain plugin.config_hook plugin.rpc publisher "
+        "recording rules files text supervision "
+        "storage daemon "
         "utils web.startup wire",
         "rich supervisor textual typer zmq",
     ),

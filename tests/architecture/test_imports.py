@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import graphlib
+
 import pytest
 
 from supvisors.agent import handlers
@@ -10,6 +12,7 @@ from tests.architecture.imports import (
     ALLOWED,
     dead_modules,
     forbidden_imports,
+    imports,
     row_of,
 )
 from tests.architecture.rules import UNKNOWN_TO_CORE, impurities
@@ -40,6 +43,15 @@ def test_imports_follow_the_table() -> None:
         for module, source in modules.items()
         for fault in forbidden_imports(module, source, modules)
     ] == []
+
+
+def test_no_modules_import_each_other() -> None:
+    modules = sources()
+    graph = {
+        module: {imported for _, imported in imports(source, modules)}
+        for module, source in modules.items()
+    }
+    graphlib.TopologicalSorter(graph).prepare()  # its CycleError names the modules
 
 
 def test_the_table_names_only_existing_modules() -> None:

@@ -50,5 +50,5 @@ def test_the_libraries_that_the_agent_imports_late_are_installed_without_extras(
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     required = {re.split("[<>=]", each)[0] for each in project["dependencies"]}
     distributions = packages_distributions()
-    libraries = {name for row in ("agent", "rules", "system") for name in ALLOWED[row].libraries}
+    libraries = {name for row in ("agent", "rules", "daemon") for name in ALLOWED[row].libraries}
     assert {distributions[name][0] for name in libraries} - required == set()

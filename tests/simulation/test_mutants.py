@@ -13,7 +13,7 @@ from supvisors.core.protocol.records import NO_CAUSE
 from supvisors.core.reconciler import moves
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
-from supvisors.runtime import run_tracker
+from supvisors.supervision.runs import tracker
 from tests.support.checker.history import Action
 from tests.support.checker.report import Property
 from tests.support.sim import mutants
@@ -113,7 +113,7 @@ MUTANTS: Final = {
         ("nats", 2),
     ),
     "overlooks-changes-of-hosts": Mutant(
-        mutants.without("reconciler.mark_host"),
+        mutants.without("control_loop.mark_host"),
         "invariant/the-incremental-result-equals-a-full-evaluation",
         ("mesh", 5),
     ),
@@ -331,12 +331,12 @@ PATCHES: Final = {
     "has-no-limit-of-health-restarts": (
         "health/restart-limit",
         ALWAYS_HANGS,
-        (run_tracker, "HEALTH_RESTART_DELAYS_S", (0,) * 7),
+        (tracker, "HEALTH_RESTART_DELAYS_S", (0,) * 7),
     ),
     "ignores-a-stop-during-a-health-restart": (
         "health/after-stop",
         replace(ALWAYS_HANGS, commands=((47.0, "alpha", Action.STOP, "shop:db"),)),
-        (run_tracker.RunTracker, "stop_by_command", mutants.stop_unless_restarting),
+        (tracker.RunTracker, "stop_by_command", mutants.stop_unless_restarting),
     ),
     "does-not-pause-between-passes": (
         "no-harm/repeated",
@@ -351,7 +351,7 @@ PATCHES: Final = {
     "never-gives-up-a-sick-host": (
         "availability/down",
         SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
-        (run_tracker, "HOST_FAILURES_MAX", 1_000_000),
+        (tracker, "HOST_FAILURES_MAX", 1_000_000),
     ),
 }
 

@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.orchestration.host_leases import HostLeases
+from supvisors.core.orchestration.permits import HostLeases
 from supvisors.domain.model import Topology
 from tests.support.checker.history import Ending, Run
 from tests.support.sim.faults import NAMES, Fault

@@ -21,8 +21,8 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.outputs import SaveTable, SendTableMessage, TableStreamOutput
 from supvisors.core.protocol.records import ApplicationRecord
 from supvisors.core.replication.quorum import Quorum
+from supvisors.daemon.log import Log
 from supvisors.domain.model import Topology
-from supvisors.system.log import Log
 from tests.support.live.nats_setup import servers
 from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.invariant import InvariantError

@@ -9,7 +9,7 @@ from supvisors.domain.runs import (
     Instructions,
     Run,
 )
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
 
 DB = "store:db"
 CHECKED = Instruction(DB, is_managed=True, has_checks=True, readiness="tcp 127.0.0.1:5432")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Any
 
-from supvisors.system.log import LEVELS, Log, line
+from supvisors.daemon.log import LEVELS, Log, line
 
 
 class WarningLog(Log):

@@ -74,6 +74,9 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import DirectorRecord
 from supvisors.core.view import ProcessExplanation
+from supvisors.daemon.file_limit import near_limits
+from supvisors.daemon.log import Log
+from supvisors.daemon.receive_guard import ReceiveGuard
 from supvisors.domain.model import ProcessInfo, ProcessState, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
@@ -85,9 +88,6 @@ from supvisors.storage.record_file import ALARMS
 from supvisors.storage.roster_file import with_directors, with_roster
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableWriter
-from supvisors.system.file_limit import near_limits
-from supvisors.system.log import Log
-from supvisors.system.receive_guard import ReceiveGuard
 
 if TYPE_CHECKING:
     from supvisors.agent.checks.service import HealthChecks

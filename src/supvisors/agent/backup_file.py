@@ -13,7 +13,7 @@ import msgspec
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.bus.validation import InvalidValueError, check_backup
 from supvisors.core.operators.backups import Backups, RestorePlan
-from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.plausibility import is_plausible_backup
 from supvisors.core.protocol.messages import Backup
 from supvisors.core.protocol.records import without_defaults

@@ -33,7 +33,7 @@ from supvisors.api.control_socket import (
 from supvisors.api.table import ROUTED
 from supvisors.core.protocol.outputs import LogEntry
 from supvisors.domain.notice import Notice
-from supvisors.runtime.run_directory import locate
+from supvisors.supervision.run_directory import locate
 
 #: The fraction of CPU time for computing cluster summaries, and the minimum interval between two.
 SUMMARY_SHARE: Final = 0.01

@@ -12,9 +12,9 @@ from supvisors.agent.engines import nats_options
 from supvisors.agent.startup import StartupError
 from supvisors.config import Settings
 from supvisors.core.protocol.inputs import PeerSnapshot
+from supvisors.daemon.file_limit import raise_limit, too_many_addresses
+from supvisors.daemon.log import Log
 from supvisors.keys import KeysError, KeyStore
-from supvisors.system.file_limit import raise_limit, too_many_addresses
-from supvisors.system.log import Log
 
 
 async def check_director(settings: Settings, host_count: int, log: Log) -> str:

@@ -14,9 +14,9 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.config import AddressEntry, Settings
+from supvisors.daemon.log import Log
 from supvisors.domain.model import Topology
 from supvisors.keys import Keys, KeyStore
-from supvisors.system.log import Log
 
 if TYPE_CHECKING:
     from supvisors.bus.nats.client import NatsOptions

@@ -48,10 +48,10 @@ from supvisors.core.protocol.inputs import (
     ProbeReport,
 )
 from supvisors.core.protocol.messages import Digests, HostSets
+from supvisors.daemon.log import Log
+from supvisors.daemon.mapped_position import MappedPosition
+from supvisors.daemon.receive_guard import ReceiveGuard, reserve_timer_signal
 from supvisors.storage.saved_records import SavedRecords
-from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
-from supvisors.system.receive_guard import ReceiveGuard, reserve_timer_signal
 
 #: The delay between binding the event port and publishing the first event. It lets subscribers that
 #: were waiting for the port connect in time to receive the state INITIALIZATION.

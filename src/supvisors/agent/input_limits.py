@@ -8,9 +8,9 @@ from typing import Final
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.zmq.connection_guard import CONNECTIONS_BASE, CONNECTIONS_PER_PEER
 from supvisors.config import Settings
+from supvisors.daemon.receive_guard import InputLimit
 from supvisors.domain.model import Topology
 from supvisors.publisher import HOST
-from supvisors.system.receive_guard import InputLimit
 
 PEER: Final = InputLimit("the links to other hosts", is_outgoing=True)
 INVITATION: Final = InputLimit("the invitation port", 64 * 1024, connections_max=128)

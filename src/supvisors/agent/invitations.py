@@ -17,7 +17,6 @@ from typing import Final
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.handlers import CommandRejectedError, Deferred
-from supvisors.base.files import read_whole
 from supvisors.bus import ResponseCallback
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.invitation import (
@@ -35,11 +34,12 @@ from supvisors.config import ConfigError, Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request, RosterEntry
+from supvisors.daemon.log import Log
 from supvisors.domain.model import Topology
 from supvisors.domain.notice import Notice
+from supvisors.files.reading import read_whole
 from supvisors.keys import Keys
 from supvisors.rules import combine_files, find_files
-from supvisors.system.log import Log
 
 INVITATIONS_MAX: Final = 1000
 SECRET_BYTES: Final = 16

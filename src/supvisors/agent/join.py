@@ -18,9 +18,9 @@ from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.cluster.host_names import why_invalid
 from supvisors.core.protocol.messages import RosterEntry
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
-from supvisors.system.log import Log
 
 MINUTES_MAX: Final = 7 * 24 * 60
 KEYS_HINT = (

@@ -4,7 +4,7 @@ A supervisord is reported as alive only after a correctly signed response. It is
 only if its port has responded before and now refuses several connections in a row, because a
 firewall can also refuse connections.
 
-`runtime/liveness_probe.py` has the server, and describes the protocol.
+`supervision/liveness_probe.py` has the server, and describes the protocol.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from supvisors.config import PROBE_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.protocol.inputs import HolderResponded, ProbeReport
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import MonitorProbes, ProbeTarget
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.runtime.liveness_probe import ProbeEndpoint, proof, request_proof
-from supvisors.system.log import Log
+from supvisors.supervision.liveness_probe import ProbeEndpoint, proof, request_proof
 
 CONNECT_TIMEOUT_S: Final = 3.0
 #: After this time without a response, the probe is repeated on a new connection. After a network

@@ -17,8 +17,8 @@ from supvisors.agent.tap_link import TapError
 from supvisors.core.protocol.inputs import Input, LocalResult
 from supvisors.core.protocol.messages import MaintenanceAction
 from supvisors.core.protocol.outputs import RunLocal
+from supvisors.daemon.log import LEVELS, Log
 from supvisors.domain.runs import COMMAND_TIMEOUT_S
-from supvisors.system.log import LEVELS, Log
 
 NS_PER_S: Final = 1_000_000_000
 

@@ -18,9 +18,9 @@ from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
 from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_link import TapError
 from supvisors.agent.time_slice import shorten_time_slice
-from supvisors.runtime import run_directory
-from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.daemon.log import Log
+from supvisors.daemon.mapped_position import MappedPosition
+from supvisors.supervision import run_directory
 
 TAP_VARIABLE = "SUPVISORS_TAP"
 EXIT_REFUSED = 3

@@ -22,6 +22,7 @@ from supvisors.core.protocol.inputs import (
     ReportsChanged,
     SupervisordDied,
 )
+from supvisors.daemon.log import Log
 from supvisors.domain.model import (
     PRESENT_STATES,
     ExitFacts,
@@ -30,11 +31,10 @@ from supvisors.domain.model import (
     namespec,
 )
 from supvisors.domain.runs import BY_SELF_FENCE, Instructions, ProcessCause
-from supvisors.runtime.liveness_probe import ProbeEndpoint, ProbePort
-from supvisors.runtime.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
-from supvisors.runtime.process_group import ProcessGroup
-from supvisors.runtime.run_tracker import RunTracker
-from supvisors.system.log import Log
+from supvisors.supervision.liveness_probe import ProbeEndpoint, ProbePort
+from supvisors.supervision.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
+from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.runs.tracker import RunTracker
 
 #: How often the processes are polled, in addition to the notifications from their pidfds.
 POLL_PERIOD_S: Final = 1.0

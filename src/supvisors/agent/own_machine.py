@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from supvisors.bus.endpoint import Resolver, literal
 from supvisors.config import Settings
 from supvisors.core.protocol.records import Machine
-from supvisors.system.host_facts import host_facts, mac_address, reachable_address, source_address
+from supvisors.daemon.host_facts import host_facts, mac_address, reachable_address, source_address
 
 #: The number of NATS servers and other hosts whose routes are considered.
 DESTINATIONS_MAX: Final = 4

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Final
 
+from supvisors.agent.event_outbox import read_history
 from supvisors.agent.liveness_monitor import LivenessMonitor
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import VERSION_MISMATCH
@@ -37,7 +38,6 @@ from supvisors.core.protocol.outputs import (
     WriteTableStream,
 )
 from supvisors.domain.notice import Notice
-from supvisors.journal.outbox import read_history
 
 #: Reasons for dropping a message that also occur in a healthy cluster, when agents restart or links
 #: are slow. These drops are counted and logged, but cause no warning.

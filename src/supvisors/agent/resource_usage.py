@@ -16,8 +16,8 @@ import psutil
 
 from supvisors.agent import cgroup
 from supvisors.api.results import DiskBody, HostStatistics, ProcessStatistics
-from supvisors.runtime.process_tree import ProcessStat, ProcessTree
-from supvisors.system.memory import measure_memory
+from supvisors.daemon.memory import measure_memory
+from supvisors.supervision.process_tree import ProcessStat, ProcessTree
 
 #: The shortest time over which a rate is measured, and the longest.
 WINDOW_S: Final = 0.5

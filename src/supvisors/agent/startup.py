@@ -29,6 +29,10 @@ from supvisors.config import (
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import DirectorsChanged, PersistRoster
 from supvisors.core.protocol.records import DirectorRecord
+from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.file_limit import raise_limit, too_many_addresses
+from supvisors.daemon.host_facts import host_facts
+from supvisors.daemon.log import Log
 from supvisors.domain.model import Topology
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY
@@ -37,7 +41,6 @@ from supvisors.keys import Keys
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import ClusterRules, parse_files, read_configured_files
-from supvisors.runtime.instance import from_json
 from supvisors.storage.credentials import nats_problems
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
@@ -50,10 +53,7 @@ from supvisors.storage.roster_file import (
     with_roster,
 )
 from supvisors.storage.saved_records import SavedRecords
-from supvisors.system.atomic_file import make_directory
-from supvisors.system.file_limit import raise_limit, too_many_addresses
-from supvisors.system.host_facts import host_facts
-from supvisors.system.log import Log
+from supvisors.supervision.instance import from_json
 
 #: How long binding a port is retried, because the previous agent may still be releasing it.
 BIND_TIMEOUT_S = 2.0

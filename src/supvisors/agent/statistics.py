@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.startup import StartupError
+from supvisors.daemon.tasks import in_thread
 from supvisors.domain.model import ProcessInfo
-from supvisors.system.tasks import in_thread
 
 if TYPE_CHECKING:
     from supvisors.agent.resource_usage import UsageMeter

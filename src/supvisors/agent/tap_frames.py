@@ -79,8 +79,8 @@ class HelloFrame(msgspec.Struct, tag="hello"):
 
     Attributes:
         v: the plugin's version of the tap protocol.
-        pid_table_path: the file that lists the running programs (`runtime/pid_table.py`).
-        instance: identifies that supervisord, as JSON (`runtime/instance.py`).
+        pid_table_path: the file that lists the running programs (`supervision/pid_table.py`).
+        instance: identifies that supervisord, as JSON (`supervision/instance.py`).
         probe_secret: the secret for liveness probes that a previous agent has set, or ''.
         conf: the path of supervisord's main configuration file.
         plugin, supervisor, python: the versions that supervisord is running.

@@ -31,11 +31,11 @@ from supvisors.agent.tap_frames import (
     record_input,
 )
 from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
+from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
-from supvisors.runtime.run_directory import locate
-from supvisors.system.log import Log
-from supvisors.system.tasks import READ_SLICE_S
+from supvisors.supervision.run_directory import locate
 
 #: How long to wait for the hello frame. Supervisord sends it in its next loop iteration.
 OPEN_TIMEOUT_S = 10.0

@@ -39,9 +39,9 @@ from supvisors.core.protocol.messages import (
     NameResponse,
     TableMessage,
 )
+from supvisors.daemon.clock import wall_clock_ms
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.system.clock import wall_clock_ms
-from supvisors.system.log import Log
 
 FLOODED: Final = (
     "the host exceeded the rate limit, and is ignored for up to a minute at a time. Hint: check "

@@ -189,7 +189,7 @@ def supvisors(
 def run() -> None:
     """Run the command given on the command line, and exit with its status."""
     if not hasattr(package, "__version__"):  # classic Supvisors has replaced or removed the file
-        from supvisors.base.installation import explain_overwritten_files
+        from supvisors.files.installation import explain_overwritten_files
 
         sys.exit(_fail(explain_overwritten_files()))
     if os.environ.get(_COMPLETE_VARIABLE) == "complete_bash":

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from supvisors.base.plain_text import printable
 from supvisors.client.errors import CommandError
+from supvisors.text.plain_text import printable
 
 SUCCESS: Final = 0
 FAILURE: Final = 1

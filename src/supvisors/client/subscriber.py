@@ -22,11 +22,11 @@ from typing import Any, Final
 import zmq
 
 from supvisors import wire
-from supvisors.base.plain_text import json_text
 from supvisors.client.event_filter import EventFilter
 from supvisors.client.eventsocket import LOCALHOST, Curve, EventSubscriber, Subscriptions
 from supvisors.client.sync_session import SyncSession
 from supvisors.domain.model import ProcessFacts
+from supvisors.text.plain_text import json_text
 from supvisors.utils import (
     ADDRESS_STATUS_HEADER,
     ALARM_STATUS_HEADER,

@@ -27,12 +27,12 @@ from supervisor.xmlrpc import (
     getFaultDescription,
 )
 
-from supvisors.base.expansion import expand
-from supvisors.base.plain_text import in_xml
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.client.methods import CommandMethods
 from supvisors.client.server_url import is_url
+from supvisors.text.expansion import expand
+from supvisors.text.plain_text import in_xml
 
 #: Longer than the plugin waits for its agent, so that the user sees the plugin's error.
 ANSWER_TIMEOUT_S: Final = 15.0

@@ -115,14 +115,14 @@ HTTP_OPTIONS: Final = (
     ),
     Option(
         "http_certificate",
-        path_kind("door.crt"),
+        path_kind("server.crt"),
         None,
         "PEM file with the TLS certificate and its chain.",
         details="Requires `http_key`.",
     ),
     Option(
         "http_key",
-        path_kind("door.key"),
+        path_kind("server.key"),
         None,
         "PEM file with the private key for http_certificate.",
         details="The key must be readable only by the agent's user.",

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from supvisors.base.plain_text import printable
 from supvisors.domain.notice import Notice, as_hint
+from supvisors.text.plain_text import printable
 
 SECTION = "supvisors"
 #: The section that loads the plugin. Its other options are read as if they were in `SECTION`.

@@ -31,7 +31,7 @@ from supvisors.domain.model import (
     StartingStrategy,
     Topology,
 )
-from supvisors.runtime.state_dir import SYSTEM_DIRECTORY
+from supvisors.supervision.state_dir import SYSTEM_DIRECTORY
 
 #: The default quorum is a majority from this number of hosts on, and 1 below it
 #: (docs/internals/semantics.md, section 4).

@@ -17,7 +17,7 @@ from supvisors.domain.model import (
     ConciliationStrategy,
     StartingStrategy,
 )
-from supvisors.runtime.state_dir import NONE
+from supvisors.supervision.state_dir import NONE
 
 PORT_MAX: Final = 65535
 #: Prefix of the HTTP server's options (`http.py`). An error in them never stops the agent.

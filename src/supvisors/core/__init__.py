@@ -6,7 +6,7 @@ updates in order arrives at the state that `Core.view` returns.
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.core import Core, CoreOptions
-from supvisors.core.orchestrator import Policy
+from supvisors.core.orchestration.orchestrator import Policy
 from supvisors.core.view import ClusterView
 
 __all__ = ["ClusterView", "Core", "CoreOptions", "PeerLimits", "Policy"]

@@ -27,7 +27,7 @@ from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.iteration import Iteration
 from supvisors.core.operators.backups import Backups
 from supvisors.core.operators.removal import RemovalPreview
-from supvisors.core.orchestrator import Orchestrator, Policy
+from supvisors.core.orchestration.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.inputs import (
     AgentLeaving,
@@ -546,7 +546,7 @@ class Core:
         """
         if self._member is not None:
             return namespec in self._member.unmet_requires
-        return self._orchestrator.reconciler.requirements.is_unmet(namespec)
+        return self._orchestrator.control_loop.requirements.is_unmet(namespec)
 
     def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
         """Return the cluster and the applications that the master would pass to `reconcile()`.

@@ -13,7 +13,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.system_state import StateTrigger
 from supvisors.core.ingest.event_sequencer import EventSequencer
 from supvisors.core.ingest.local_tap import LocalTap
-from supvisors.core.orchestrator import Orchestrator
+from supvisors.core.orchestration.orchestrator import Orchestrator
 from supvisors.core.report import SelfReport
 from supvisors.core.shared import Shared
 from supvisors.domain.model import AddressState
@@ -93,7 +93,7 @@ class Iteration:
         if coordinator.directors.is_member:  # its clients wait for the statuses of a director
             return not membership.presumed_alive
         # Only the master has the lost hosts, the completed jobs and the programs that fit nowhere.
-        needs_master = self._orchestrator.reconciler.has_slots or not self._addresses.is_alone
+        needs_master = self._orchestrator.control_loop.has_slots or not self._addresses.is_alone
         views = self._orchestrator.views
         if views.is_current:
             return not views.may_hide_failure()

@@ -11,7 +11,7 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.explain.diagnosis import diagnose, why_no_master
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
-from supvisors.core.orchestrator import Orchestrator
+from supvisors.core.orchestration.orchestrator import Orchestrator
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.protocol.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.shared import Shared
@@ -261,7 +261,7 @@ class SelfReport:
             locations=locations,
             timestamp=desired.timestamp,
             rules=rules if rules.timestamp != had.rules_timestamp else None,
-            unmet_requires=self._orchestrator.reconciler.requirements.unmet_for_liveness(member),
+            unmet_requires=self._orchestrator.control_loop.requirements.unmet_for_liveness(member),
         )
 
     def _page(
@@ -320,7 +320,7 @@ class SelfReport:
         vote = self._leadership.vote
         is_member = self._directors.is_member
         views = self._orchestrator.views
-        requirements = self._orchestrator.reconciler.requirements
+        requirements = self._orchestrator.control_loop.requirements
         hosts = list(diagnose(self._coordinator, self._local, digests=self.digests, now=now))
         hosts += map(Finding, self._coordinator.store.warnings)
         hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)

@@ -20,15 +20,15 @@ from typing import Final
 
 import msgspec
 
+from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.log import Log
+from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.notice import Notice
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
 from supvisors.journal.records import NAME, CorruptJournalError, HistoryEntry
 from supvisors.journal.spool import NAMES, Spool, SpoolItem, parse_item
 from supvisors.journal.write_buffer import PendingHistory, WriteBuffer
-from supvisors.system.atomic_file import make_directory
-from supvisors.system.log import Log
-from supvisors.system.position_file import PositionFile
 from supvisors.wire.requests import NUMBER_MAX
 from supvisors.wire.sync.watermarks import HighWatermarks
 

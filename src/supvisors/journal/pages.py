@@ -18,10 +18,10 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.journal.database import JournalRow
 from supvisors.journal.records import CorruptJournalError, JournalReader
-from supvisors.system.log import Log
 from supvisors.wire.dialect2 import Boot, Boots
 
 #: How long an exiting agent waits for a read in progress.

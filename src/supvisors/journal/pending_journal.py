@@ -8,12 +8,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.journal import write_buffer
 from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
 from supvisors.journal.pages import Deliver, reraise
 from supvisors.journal.records import CorruptJournalError
-from supvisors.system.log import Log
 from supvisors.wire.dialect2 import Source
 from supvisors.wire.sync.watermarks import HighWatermarks
 

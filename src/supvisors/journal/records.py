@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec import convert
 
-from supvisors.system.clock import wall_clock_ms
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.wire import WireError
 from supvisors.wire.dialect2 import Boot, Boots, Number
 from supvisors.wire.dialect2_decode import count_records

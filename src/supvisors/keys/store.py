@@ -25,7 +25,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from supvisors.base.files import opened
+from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
+from supvisors.files.reading import opened
 from supvisors.keys.pairs import (
     ACCESS,
     FILE_BYTES_MAX,
@@ -37,7 +38,6 @@ from supvisors.keys.pairs import (
     read_key,
     read_secret,
 )
-from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
 KEYS_NAME: Final = "keys"
 OWN_NAME: Final = "self"

@@ -28,7 +28,7 @@ from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.notify_socket import VARIABLES
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runtime.run_json import cause_from_json, command_from_json, execution_from_json
+from supvisors.supervision.run_json import cause_from_json, command_from_json, execution_from_json
 
 #: The maximum number of bytes that one request reads from a log.
 TAIL_BYTES_MAX = 64 * 1024

@@ -12,7 +12,6 @@ from supervisor import events
 from supervisor.options import VERSION
 
 from supvisors import __version__
-from supvisors.base.expansion import without_environment
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram, is_own_program
@@ -33,8 +32,9 @@ from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
-from supvisors.runtime.liveness_probe import ProbePort
-from supvisors.runtime.run_json import instructions_from_json
+from supvisors.supervision.liveness_probe import ProbePort
+from supvisors.supervision.run_json import instructions_from_json
+from supvisors.text.expansion import without_environment
 
 #: The entry for `TapListener` in supervisord's list of HTTP servers. `family` is None so that
 #: Supervisor does not treat it as a unix or inet server.

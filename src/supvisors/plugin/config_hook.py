@@ -26,15 +26,15 @@ from typing import Any
 from supervisor.datatypes import name_to_uid
 from supervisor.options import ProcessConfig, ServerOptions
 
-from supvisors.base.expansion import ExpansionError, expand
 from supvisors.plugin.guard import Guard
-from supvisors.runtime.run_directory import (
+from supvisors.supervision.run_directory import (
     CONTROL_SOCKET_NAME,
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,
     SOCKET_NAME,
 )
-from supvisors.runtime.state_dir import default_state_dir
+from supvisors.supervision.state_dir import default_state_dir
+from supvisors.text.expansion import ExpansionError, expand
 
 SECTION = "supvisors"
 PLUGIN_SECTION = "rpcinterface:supvisors"

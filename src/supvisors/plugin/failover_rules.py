@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Final
 from xml.etree import ElementTree
 
-from supvisors.base.files import opened
 from supvisors.domain.runs import GroupRule
+from supvisors.files.reading import opened
 
 #: The agent rejects a larger file.
 BYTES_MAX: Final = 1024 * 1024

@@ -22,14 +22,14 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
-from supvisors.base.expansion import strict_expansion, without_environment
 from supvisors.domain.runs import BY_UPDATE, HealthState, Phase
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns, spawn_error_of
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
+from supvisors.text.expansion import strict_expansion, without_environment
 
 #: How long to wait for a process to exit after its SIGKILL was due.
 KILL_TIMEOUT_S: Final = 30

@@ -11,7 +11,7 @@ import traceback
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 
-from supvisors.base.plain_text import printable, printable_lines
+from supvisors.text.plain_text import printable, printable_lines
 
 T = TypeVar("T")
 

@@ -12,12 +12,12 @@ from typing import Any
 
 from supervisor.states import ProcessStates
 
-from supvisors.base.files import read_whole
+from supvisors.files.reading import read_whole
 from supvisors.plugin.config_hook import PATHS
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.own_program import OwnProgram
-from supvisors.runtime.run_directory import (
+from supvisors.supervision.run_directory import (
     CONFIG_ERROR_NAME,
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,

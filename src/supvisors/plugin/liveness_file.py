@@ -16,9 +16,9 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from supvisors.base.files import read_whole
+from supvisors.files.reading import read_whole
 from supvisors.plugin.guard import Guard
-from supvisors.runtime.liveness_probe import ProbeEndpoint
+from supvisors.supervision.liveness_probe import ProbeEndpoint
 
 BYTES_MAX: Final = 4096
 

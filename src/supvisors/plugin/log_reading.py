@@ -26,7 +26,7 @@ from itertools import zip_longest
 from operator import attrgetter
 from typing import IO, Any, Final, NamedTuple
 
-from supvisors.base.files import UnreadableFileError
+from supvisors.files.reading import UnreadableFileError
 from supvisors.plugin.path_walk import open_walking
 
 #: The number of rotated files that a slow reader can catch up on.

@@ -15,7 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from supvisors.plugin.guard import Guard
-from supvisors.runtime.pid_table_files import NOTIFY_PREFIX
+from supvisors.supervision.pid_table_files import NOTIFY_PREFIX
 
 #: How many datagrams are read from one socket in one iteration of supervisord's loop.
 DATAGRAMS_MAX: Final = 16

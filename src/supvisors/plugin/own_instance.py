@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 from supvisors.plugin.config_hook import PATHS
-from supvisors.runtime.instance import Instance, configured, owner_of, pid_namespace
-from supvisors.runtime.pid_table import boot_id, start_time
-from supvisors.runtime.state_dir import other_owner
+from supvisors.supervision.instance import Instance, configured, owner_of, pid_namespace
+from supvisors.supervision.pid_table import boot_id, start_time
+from supvisors.supervision.state_dir import other_owner
 
 
 def own_instance(options: Any) -> Instance:

@@ -14,10 +14,10 @@ from typing import Any
 from supervisor import events
 from supervisor.process import ProcessStates
 
-from supvisors.base.expansion import without_environment
-from supvisors.base.plain_text import printable
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import hooks_of
+from supvisors.text.expansion import without_environment
+from supvisors.text.plain_text import printable
 
 #: The first restart is immediate. The second waits `BACKOFF_S`, and the delay then doubles up to
 #: `BACKOFF_MAX_S`.

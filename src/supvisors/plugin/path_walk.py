@@ -13,7 +13,7 @@ import stat
 from dataclasses import dataclass, field
 from typing import IO, Final
 
-from supvisors.base.files import UnreadableFileError
+from supvisors.files.reading import UnreadableFileError
 
 #: Python builds for an old C library lack the name, although the kernel has the flag.
 _O_PATH: Final[int] = getattr(os, "O_PATH", 0o10000000)

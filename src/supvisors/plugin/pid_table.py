@@ -12,9 +12,9 @@ from collections.abc import Callable
 
 from supvisors.domain.notice import Notice
 from supvisors.plugin.guard import Guard
-from supvisors.runtime import pid_table_files, run_directory
-from supvisors.runtime.instance import OWNER_NAME, Instance
-from supvisors.runtime.pid_table import PidEntry, PidTableFile, survivors
+from supvisors.supervision import pid_table_files, run_directory
+from supvisors.supervision.instance import OWNER_NAME, Instance
+from supvisors.supervision.pid_table import PidEntry, PidTableFile, survivors
 
 
 class PidTable:

@@ -24,11 +24,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, Final, NoReturn, TypeVar
 
-from supvisors.base.files import read_whole
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
+from supvisors.files.reading import read_whole
 from supvisors.plugin.guard import Guard
-from supvisors.runtime.run_json import instructions_from_json, report_to_json, run_from_json
+from supvisors.supervision.run_json import instructions_from_json, report_to_json, run_from_json
 
 T = TypeVar("T")
 

@@ -15,7 +15,7 @@ from typing import Any
 from supvisors.domain.notice import Notice
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.server import TapListener
-from supvisors.runtime import run_directory
+from supvisors.supervision import run_directory
 
 
 class RuntimeDirectory:

@@ -12,8 +12,8 @@ from typing import Any, Final
 import zmq
 
 from supvisors.bus.zmq.curve import KEY_PROPERTY, CurveSecurity
+from supvisors.daemon.log import Log
 from supvisors.keys import Keys, KeysError, KeyStore
-from supvisors.system.log import Log
 
 #: Placeholder for the key of a connection that has not authenticated.
 REFUSED: Final = ""

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 import zmq
 
+from supvisors.daemon.connection_inspector import ConnectionInspector, surplus
 from supvisors.publisher.zmtp import Violation
-from supvisors.system.connection_inspector import ConnectionInspector, surplus
 
 #: The counts of sent and retransmitted bytes in `struct tcp_info` (Linux 4.19 and later).
 _SENT: Final = struct.Struct("=200xQQ")

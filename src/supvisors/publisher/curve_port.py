@@ -2,7 +2,7 @@
 
 A subscription is registered for its own client alone. A client is disconnected if it sends anything
 but subscriptions, exceeds a limit, or requests responses that it does not read. This class cannot
-see the input that libzmq still buffers; `system/receive_guard.py` limits that.
+see the input that libzmq still buffers; `daemon/receive_guard.py` limits that.
 
 With `XPUB_MANUAL`, the socket registers a topic for the sender of the last received subscription.
 ZeroMQ records the senders of subscriptions only, so any other message shifts the senders by one
@@ -21,6 +21,7 @@ from typing import Any, Final
 
 import zmq
 
+from supvisors.daemon.receive_guard import count_delivered
 from supvisors.domain.notice import Notice
 from supvisors.publisher.client_auth import ClientAuth
 from supvisors.publisher.connections import Connections
@@ -39,7 +40,6 @@ from supvisors.publisher.port import (
 )
 from supvisors.publisher.registrations import Registrations, SubscriptionChange
 from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX, Violation
-from supvisors.system.receive_guard import count_delivered
 from supvisors.wire.requests import SLOTS
 
 #: Messages of one client that libzmq queues for us. The rest waits in the kernel.

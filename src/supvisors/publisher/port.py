@@ -22,11 +22,11 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, Protocol
 
+from supvisors.daemon.connection_inspector import ConnectionInspector, surplus
+from supvisors.daemon.file_limit import FULL
 from supvisors.domain.notice import Notice
 from supvisors.publisher.registrations import LIVE_TOPICS, Registrations
 from supvisors.publisher.zmtp import GREETING_START, Decoder, ProtocolError, Violation, frame_header
-from supvisors.system.connection_inspector import ConnectionInspector, surplus
-from supvisors.system.file_limit import FULL
 from supvisors.wire.requests import ReplayRequest, SnapshotRequest
 
 #: The only address on which events are published without encryption.

@@ -17,6 +17,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from supvisors import wire
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import (
     AddressStatus,
     ApplicationStatus,
@@ -29,7 +30,6 @@ from supvisors.journal import Journal, PageRead
 from supvisors.publisher.port import ClientRequest, EventPort
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
-from supvisors.system.clock import wall_clock_ms
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import dialect2
 from supvisors.wire.dialect2 import (

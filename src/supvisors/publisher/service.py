@@ -21,6 +21,10 @@ from supvisors.core.protocol.outputs import (
     Publish,
     PublishRemoval,
 )
+from supvisors.daemon.clock import wall_clock_ms
+from supvisors.daemon.log import Log
+from supvisors.daemon.retry import Retry
+from supvisors.daemon.tasks import start_task
 from supvisors.domain.model import AddressState, AddressStatus
 from supvisors.domain.notice import Notice
 from supvisors.journal import Journal, PageRead
@@ -32,10 +36,6 @@ from supvisors.publisher import ClientAuth, EventPort, Port, Publisher
 from supvisors.publisher.held_statuses import HeldStatuses
 from supvisors.publisher.publisher import ReplaySource
 from supvisors.publisher.zmtp import Violation
-from supvisors.system.clock import wall_clock_ms
-from supvisors.system.log import Log
-from supvisors.system.retry import Retry
-from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
 
 #: Interval between the heartbeats that are sent to clients.

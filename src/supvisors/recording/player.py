@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from supvisors.core.protocol.outputs import Publish
+from supvisors.daemon.log import Log
 from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
@@ -25,7 +26,6 @@ from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.recording.format import RecordingEntry
-from supvisors.system.log import Log
 from supvisors.wire import HEADERS
 from supvisors.wire.requests import TOPICS
 from supvisors.wire.sync.outputs import Event, Lost, Status, Vanished

@@ -10,9 +10,9 @@ from __future__ import annotations
 import threading
 from typing import Final, Generic
 
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.storage.record_file import Record, RecordKind, StateError, StateFile
-from supvisors.system.log import Log
 
 #: How long `save` waits for the disk. A healthy disk takes a few milliseconds.
 PATIENCE_S: Final = 0.5

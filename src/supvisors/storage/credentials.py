@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlsplit
 
-from supvisors.base.files import read_whole
-from supvisors.base.installation import extra_hint
 from supvisors.config import AddressEntry, ConfigProblem, Settings, Where, leaves_loopback
+from supvisors.files.installation import extra_hint
+from supvisors.files.reading import read_whole
 
 LIBRARIES: Final = ("nats", "nkeys")
 SEED: Final = re.compile(rb"^SU[A-Z2-7]{56}\s*$", re.M)

@@ -11,8 +11,8 @@ import pwd
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from supvisors.base.exposure import exposed
 from supvisors.config import ConfigProblem, Settings, Where, leaves_loopback
+from supvisors.files.exposure import exposed
 from supvisors.keys import Keys, KeysError, KeyStore
 
 OPTION = "state_dir"

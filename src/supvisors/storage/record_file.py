@@ -13,7 +13,6 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from supvisors.base.files import UnreadableFileError, read_whole
 from supvisors.core.protocol.messages import (
     Absence,
     Fence,
@@ -22,10 +21,11 @@ from supvisors.core.protocol.messages import (
     RosterEntry,
 )
 from supvisors.core.protocol.records import DesiredState, DirectorRecord, RulesRecord
+from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
 from supvisors.domain.model import AlarmStatus
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.domain.runs import Instructions
-from supvisors.system.atomic_file import make_directory, sync_directory, write_file
+from supvisors.files.reading import UnreadableFileError, read_whole
 
 Record = TypeVar(
     "Record",

@@ -26,6 +26,7 @@ from supvisors.core.protocol.records import (
     DirectorRecord,
     RulesRecord,
 )
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
 from supvisors.storage.background_save import BackgroundSaver
@@ -39,7 +40,6 @@ from supvisors.storage.record_file import (
     ROSTER,
     RULES,
 )
-from supvisors.system.log import Log
 
 Record = TypeVar("Record", Fence, DesiredState, Absence, RosterEntry)
 

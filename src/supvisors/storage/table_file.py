@@ -19,14 +19,14 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from supvisors.base.files import read_whole
 from supvisors.core.plausibility import is_plausible_counter, is_plausible_table_record
 from supvisors.core.protocol.messages import Batch, SavedTable
 from supvisors.core.protocol.records import Key, TableRecord, apply_records
+from supvisors.daemon.atomic_file import make_directory, sync_directory, write_file
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
+from supvisors.files.reading import read_whole
 from supvisors.storage.table_format import TableFormatError, decode_saved, encode_saved
-from supvisors.system.atomic_file import make_directory, sync_directory, write_file
-from supvisors.system.log import Log
 
 FILE_NAME: Final = "table.bin"
 DAMAGED_NAME: Final = f"{FILE_NAME}.damaged"

@@ -18,10 +18,10 @@ from supervisor.supervisorctl import (
 )
 from supervisor.xmlrpc import Faults
 
-from supvisors.base.plain_text import printable_lines
 from supvisors.supervisorctl.arguments import UsageError, read, usage
 from supvisors.supervisorctl.commands import COMMANDS, Command
 from supvisors.supervisorctl.rendering import Lines, tree
+from supvisors.text.plain_text import printable_lines
 
 __all__ = ["SupvisorsControllerPlugin", "make_supvisors_controller_plugin", "prepare"]
 

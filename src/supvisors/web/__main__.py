@@ -16,14 +16,14 @@ import zlib
 from pathlib import Path
 
 from supvisors.config import ConfigError
-from supvisors.runtime.run_directory import (
+from supvisors.daemon.atomic_file import write_file
+from supvisors.daemon.log import Log
+from supvisors.supervision.run_directory import (
     CONFIG_ERROR_NAME,
     CONTROL_SOCKET_VARIABLE,
     HTTP_VARIABLE,
     locate,
 )
-from supvisors.system.atomic_file import write_file
-from supvisors.system.log import Log
 from supvisors.web import startup
 
 EXIT_CONFIG_ERROR = 3

@@ -22,9 +22,9 @@ from supvisors.api.control_socket import (
     SummaryUpdate,
 )
 from supvisors.api.roles import Role
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.runtime.run_directory import locate
-from supvisors.system.log import Log
+from supvisors.supervision.run_directory import locate
 from supvisors.web.problems import NO_ANSWER, HttpError
 
 #: Timeouts for the agent to start a call, to finish it, and to finish a call that waits for

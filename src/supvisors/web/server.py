@@ -21,10 +21,10 @@ from supvisors import __version__
 from supvisors.api.control_socket import ClusterSummary, ControlRequest
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
+from supvisors.daemon.log import Log
+from supvisors.daemon.retry import Retry
 from supvisors.domain.model import Body
 from supvisors.storage.tokens import TokenStore
-from supvisors.system.log import Log
-from supvisors.system.retry import Retry
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.samples import StatisticsHistory

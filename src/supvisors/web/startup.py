@@ -16,13 +16,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from supvisors.base.files import opened
-from supvisors.base.installation import extra_hint
 from supvisors.config import ConfigError, ConfigProblem, Where, locate_in_files
 from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.config.http import HttpSettings, parse_http
 from supvisors.config.problem import SECTION
-from supvisors.system.host_facts import own_names
+from supvisors.daemon.host_facts import own_names
+from supvisors.files.installation import extra_hint
+from supvisors.files.reading import opened
 
 LIBRARIES: Final = ("starlette", "uvicorn", "h11", "wsproto", "prometheus_client")
 BACKLOG: Final = 1024

@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from supvisors.domain.runs import HOST_FAILURES_MAX
-from supvisors.runtime.pid_table import start_time
+from supvisors.supervision.pid_table import start_time
 from tests.support.live.harness import LiveHost, wait_for
 
 CHILD = "sleep 120 & echo $! >> lines"

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.daemon.host_facts import source_address
 from supvisors.floating_ip import LIFETIME_S
-from supvisors.system.host_facts import source_address
 from tests.support.live.harness import wait_for
 from tests.support.live.lan import CLIENT, Lan
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.orchestration.hosts import ABANDONED_AFTER_S
+from supvisors.core.control_loop.hosts import ABANDONED_AFTER_S
 from tests.support.live.cluster import EVERY_S, LiveCluster
 from tests.support.live.harness import alive, wait_for, wait_program
 from tests.support.live.managed import managed, programs, wait_copies

@@ -11,7 +11,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from supvisors.agent.relay.router import STREAM_MARK
-from supvisors.system.position_file import PositionFile
+from supvisors.daemon.position_file import PositionFile
 from tests.support.live.clones import CLONE, booted_clone, wait_for_rejection
 from tests.support.live.cluster import QUICK
 from tests.support.live.harness import LiveHost, wait_for

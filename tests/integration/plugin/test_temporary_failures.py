@@ -134,8 +134,8 @@ def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(host
         event_host = 192.0.2.8
         http_port = 4080
         http_host = 192.0.2.9
-        http_certificate = %(here)s/door.crt
-        http_key = %(here)s/door.key
+        http_certificate = %(here)s/server.crt
+        http_key = %(here)s/server.key
         """,
         base=BASE.replace("identifier = alpha", "identifier = one"),
     )
@@ -150,7 +150,7 @@ def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(host
     assert run("absent", "two", "-c", host.conf).returncode == 0
     assert "does not resolve" not in wait_check_fails(host, RETRYING, "event_host", "192.0.2.8")
     wait_check_fails(host, RETRYING, "http_certificate", "No such file")
-    make_certificate(host.directory, "door")
+    make_certificate(host.directory, "server")
     wait_check_fails(host, RETRYING, "http_host", "192.0.2.9")
 
     pids = host.agent_pid(), host.info(HTTP_PROGRAM)["pid"]

@@ -17,8 +17,8 @@ from supvisors.bus.zmq.peer_link import LocalLinkConfig
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.protocol.inputs import BusInput, HeartbeatReceived, PeerSnapshot
 from supvisors.core.protocol.messages import Heartbeat, Vote
+from supvisors.daemon.log import Log
 from supvisors.domain.model import SupvisorsState
-from supvisors.system.log import Log
 from tests.support.live.cluster import QUICK, LiveCluster, now
 from tests.support.live.harness import alive
 from tests.support.live.managed import managed, programs, wait_copies

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.runtime.instance import configured, pid_namespace
-from supvisors.runtime.pid_table import boot_id, start_time
+from supvisors.supervision.instance import configured, pid_namespace
+from supvisors.supervision.pid_table import boot_id, start_time
 from tests.support.cli.harness import run
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.ports import free_port

@@ -11,7 +11,7 @@ import pytest
 
 from supvisors.api.roles import Role
 from supvisors.config.http import parse_http
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.http.access import AUTH_FAILURE_DELAY_S, AccessControl
 from tests.support.cli.harness import run
 from tests.support.ports import free_port

@@ -60,7 +60,7 @@ def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpClust
         hooks = "".join(
             hook(name, server.url, text, "timeout = 100") for name, text in lines.items()
         )
-        directory = tmp_path_factory.mktemp("doors")
+        directory = tmp_path_factory.mktemp("servers")
         with managed(directory, RULES, "synchro_timeout = 100", f"{WRITTEN}\n{hooks}") as cluster:
             hosts = {name: Host(supervisord) for name, supervisord in cluster.by_name.items()}
             for name, host in hosts.items():

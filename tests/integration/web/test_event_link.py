@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.feed.event_link import EventLink
 from supvisors.wire.requests import HEARTBEAT_TOPIC
 from supvisors.wire.sync.synchroniser import Synchroniser

@@ -12,7 +12,7 @@ from xml.dom.minidom import parseString
 import pytest
 
 from supvisors.config.hooks import FORM_TYPE, HookSettings, parse_hook
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.delivery import deliver
 from supvisors.web.hooks.notification import Notification, render

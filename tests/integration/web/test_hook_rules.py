@@ -11,6 +11,7 @@ import pytest
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import WarningBody
 from supvisors.config.hooks import HookSettings, parse_hook
+from supvisors.daemon.log import Log
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,
@@ -19,7 +20,6 @@ from supvisors.domain.model import (
     ProcessState,
     ProcessStatus,
 )
-from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.notification import Notification, render

@@ -9,7 +9,7 @@ from starlette.requests import HTTPConnection
 
 from supvisors.api.roles import Role
 from supvisors.config.http import parse_http
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.http.access import AccessControl, ExpiringDict
 from supvisors.web.problems import HttpError
 

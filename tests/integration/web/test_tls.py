@@ -12,7 +12,7 @@ from tests.support.live.harness import wait_for
 from tests.support.web.connections import is_closed
 from tests.support.web.harness import Caller, Host, make_certificate
 
-OPTIONS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/door.key"
+OPTIONS = "http_certificate = %(here)s/server.crt\nhttp_key = %(here)s/server.key"
 
 
 async def master_by(caller: Caller) -> str:
@@ -23,7 +23,7 @@ async def master_by(caller: Caller) -> str:
 @pytest.mark.needs("openssl")
 def test_https_uses_a_renewed_certificate_without_a_restart(fresh: Host) -> None:
     directory = fresh.supervisord.directory
-    old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("door", "new"))
+    old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("server", "new"))
     fresh.write(options=OPTIONS)
     fresh.supervisord.start()
     old.wait_ready()
@@ -32,10 +32,10 @@ def test_https_uses_a_renewed_certificate_without_a_restart(fresh: Host) -> None
     assert asyncio.run(master_by(old)) == "alpha"
     assert (fresh.alice.status_of("me"), new.status_of("me")) == (0, 0)
     with old.connect() as silent:
-        (directory / "new.crt").replace(directory / "door.crt")
+        (directory / "new.crt").replace(directory / "server.crt")
         wait_for(lambda: "cannot load the certificate with http_key" in str(warnings()))
         assert old.status_of("me") == 200
-        (directory / "new.key").replace(directory / "door.key")
+        (directory / "new.key").replace(directory / "server.key")
         new.wait_ready()
         wait_for(lambda: not warnings())
         wait_for(lambda: is_closed(silent))

@@ -28,7 +28,7 @@ from supvisors.domain.runs import (
     ProgramReport,
     RunCommand,
 )
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
 from tests.simulation.golden.steps import Reconcile
 
 HOSTS = ("alpha", "beta")

@@ -60,6 +60,7 @@ from supvisors.core.protocol.messages import (
     Vote,
 )
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
+from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessState, SupvisorsState
 from supvisors.domain.runs import (
     Origin,
@@ -70,7 +71,6 @@ from supvisors.domain.runs import (
     RunCommand,
 )
 from supvisors.keys import KeyStore
-from supvisors.system.log import Log
 from tests.stress.chaos.workload import APPLICATIONS, PROGRAMS, STOPPED_PROGRAM
 from tests.support.bus.anything import EXTREMES, Anything
 from tests.support.live.netns import INTERNAL_PORT

@@ -9,8 +9,8 @@ from typing import Any, Final
 import pytest
 from supervisor import loggers
 
+from supvisors.daemon.log import Log
 from supvisors.plugin.guard import Guard
-from supvisors.system.log import Log
 from tests.stress.chaos.checks import (
     DELIVERY_S,
     Blackout,

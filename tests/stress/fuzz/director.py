@@ -23,11 +23,11 @@ from urllib.parse import quote, urlencode
 from xmlrpc.client import Fault
 
 from supvisors.api.table import ROUTED, CommandSpec
-from supvisors.base.plain_text import in_xml, printable_lines
 from supvisors.client import connect
 from supvisors.config import parse_settings
-from supvisors.system.host_facts import host_facts
-from supvisors.system.log import Log
+from supvisors.daemon.host_facts import host_facts
+from supvisors.daemon.log import Log
+from supvisors.text.plain_text import in_xml, printable_lines
 from tests.stress.fuzz.forger import Forger, ForgingCodec
 from tests.stress.fuzz.target import FuzzTarget
 from tests.support.cli.harness import run

@@ -19,6 +19,7 @@ import msgspec
 import zmq
 
 from supvisors.agent.engines import make_engine
+from supvisors.agent.event_outbox import EventOutbox
 from supvisors.agent.relay.messages import Follow, RecallEvents, ReplayPage, RunCommand
 from supvisors.api.table import ROUTED
 from supvisors.bus import Bus, LocalAgent
@@ -35,10 +36,9 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.core.protocol.messages import Call, CallResult, HistoryQuery, HostSets, NameClaim
 from supvisors.core.protocol.records import Machine
+from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.domain.runs import Origin, Phase, ProgramReport, Run
-from supvisors.journal.outbox import EventOutbox
-from supvisors.system.log import Log
 from tests.support.bus.anything import Anything, type_hints
 from tests.support.live.members import Member
 

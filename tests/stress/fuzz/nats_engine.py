@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Final, get_args
 
 from supvisors import wire
+from supvisors.agent.event_outbox import read_history
 from supvisors.agent.relay.messages import Batch, FeedItem, RelayCall, RelayedPage, decode
 from supvisors.bus import Interest, LocalAgent, NatsFact, ResponseCallback
 from supvisors.bus.codec import Envelope
@@ -26,7 +27,6 @@ from supvisors.core.protocol.messages import HistoryQuery, LeaseValue
 from supvisors.core.protocol.outputs import ReadLease, WriteLease
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.domain.runs import BY_NOTHING
-from supvisors.journal.outbox import read_history
 from supvisors.wire.dialect2 import encode_record
 from tests.stress.fuzz.envelopes import CODEC
 from tests.stress.fuzz.target import WORDS, FuzzTarget, mutate

@@ -16,6 +16,8 @@ from supvisors.core.cluster.directors import Standing
 from supvisors.core.protocol.outputs import EventOutput, EventsBegin, Publish
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.view import ReachableDirector
+from supvisors.daemon.clock import wall_clock_ms
+from supvisors.daemon.log import Log
 from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
@@ -24,8 +26,6 @@ from supvisors.domain.model import (
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
-from supvisors.system.clock import wall_clock_ms
-from supvisors.system.log import Log
 from tests.support.journal.harness import until
 from tests.support.ports import free_port
 

@@ -13,8 +13,8 @@ from typing import Any, ParamSpec
 from supvisors.agent.tap_frames import TAP_VERSION, CallFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
-from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.daemon.log import Log
+from supvisors.daemon.mapped_position import MappedPosition
 
 BOOT = "0123456789abcdef"
 #: Generous, because the test machine may be busy.

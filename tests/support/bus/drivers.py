@@ -46,8 +46,8 @@ from supvisors.core.protocol.inputs import (
 )
 from supvisors.core.protocol.messages import Call, EventHistory, Heartbeat, HistoryQuery, HostSets
 from supvisors.core.protocol.messages import CallResult as Outcome
+from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessState, SupvisorsState
-from supvisors.system.log import Log
 from tests.support.bus.memory_bus import MemoryTransport, Message, Network, NetworkReceiver
 from tests.support.bus.raw_user import RawUser
 from tests.support.ports import internal_port

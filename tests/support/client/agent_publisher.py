@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from supvisors.core.protocol.outputs import EventGap, Publish
+from supvisors.daemon.log import Log
 from supvisors.domain.model import (
     ApplicationState,
     ApplicationStatus,
@@ -21,7 +22,6 @@ from supvisors.domain.model import (
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
-from supvisors.system.log import Log
 from tests.support.client.harness import TIMEOUT_S
 
 LIMITS: Final = JournalLimits(bytes_max=64_000_000, age_max_days=7)

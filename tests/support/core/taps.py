@@ -38,7 +38,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.runs import BY_COMMAND, BY_NOTHING, ProcessCause, RunCommand
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.core.fixed_rules import FixedRules
 
 AGENT_BOOT = "agent of a peer"

@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
+from supvisors.daemon.log import Log, line
 from supvisors.journal import Journal, JournalLimits, PageRead
-from supvisors.system.log import Log, line
 from supvisors.wire.dialect2 import encode_record
 
 #: Far above what is needed, since the machine is shared.

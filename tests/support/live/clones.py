@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault
 
-from supvisors.runtime.instance import OWNER_NAME
+from supvisors.supervision.instance import OWNER_NAME
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.netns import EVENT_PORT, Net
 

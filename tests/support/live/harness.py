@@ -26,7 +26,7 @@ from supervisor import supervisorctl
 from supervisor.xmlrpc import SupervisorTransport
 
 import supvisors
-from supvisors.runtime import pid_table_files
+from supvisors.supervision import pid_table_files
 from tests.support.forked import run_forked
 from tests.support.ports import free_port as free_port
 

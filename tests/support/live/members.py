@@ -23,6 +23,7 @@ import zmq
 
 from supvisors import __version__
 from supvisors.agent.engines import interest_of, make_engine
+from supvisors.agent.event_outbox import EventOutbox
 from supvisors.bus import Bus, LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.nats import client
@@ -51,6 +52,9 @@ from supvisors.core.protocol.outputs import (
     SendCallResult,
     SendHeartbeat,
 )
+from supvisors.daemon.file_limit import raise_limit
+from supvisors.daemon.host_facts import host_facts
+from supvisors.daemon.log import Log
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,
@@ -58,14 +62,10 @@ from supvisors.domain.model import (
     ProcessInfo,
     ProcessState,
 )
-from supvisors.journal.outbox import EventOutbox
 from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
-from supvisors.runtime.run_tracker import RunTracker
 from supvisors.storage.roster_file import initial_roster
-from supvisors.system.file_limit import raise_limit
-from supvisors.system.host_facts import host_facts
-from supvisors.system.log import Log
+from supvisors.supervision.runs.tracker import RunTracker
 
 PROCESSES: Final = 30
 #: The number of members to create before yielding to the event loop.

@@ -34,10 +34,10 @@ from supvisors.core import Core, CoreOptions
 from supvisors.core.protocol.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
 from supvisors.core.protocol.messages import Digests
 from supvisors.core.protocol.outputs import FetchStream, SendHeartbeat, SendTableMessage
+from supvisors.daemon.file_limit import raise_limit
+from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessInfo, ProcessState
 from supvisors.keys import Keys, KeyStore
-from supvisors.system.file_limit import raise_limit
-from supvisors.system.log import Log
 from tests.support.live.harness import LiveHost
 from tests.support.ports import free_port
 from tests.support.tree import ROOT

@@ -10,7 +10,7 @@ from typing import Any
 
 from supvisors import __version__
 from supvisors.agent.input_trace import TRACE_VARIABLE
-from supvisors.runtime.run_json import cause_from_json
+from supvisors.supervision.run_json import cause_from_json
 from tests.support.live.harness import LiveHost, wait_for
 
 

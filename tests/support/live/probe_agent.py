@@ -25,9 +25,9 @@ import msgspec
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
 from supvisors.agent.tap_frames import CallFrame
 from supvisors.agent.tap_link import TapLink
+from supvisors.daemon.log import Log
+from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.domain.runs import Instructions
-from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
 
 HEARTBEAT_PERIOD_S = 1.0
 LAST_RECORDS_TIMEOUT_S = 1.0

@@ -1,4 +1,4 @@
-"""Checks that the incremental reconciler agrees with one call of `reconcile()` on all slots."""
+"""Checks that the control loop agrees with one call of `reconcile()` on all slots."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ def is_reconciled(agent: Agent) -> bool:
 def check_equivalence(agent: Agent) -> None:
     """Raise `InvariantError` if a full evaluation would write or show anything else."""
     orchestrator = agent.core._orchestrator
-    reconciler = orchestrator.reconciler
-    cluster = orchestrator.slots.cluster(may_act=reconciler.may_act)
-    for name in reconciler.applications:
-        kept = list(reconciler.of_application(name))
-        application = reconciler.application(name, (outcome.slot.key for outcome in kept))
+    control_loop = orchestrator.control_loop
+    cluster = orchestrator.slots.cluster(may_act=control_loop.may_act)
+    for name in control_loop.applications:
+        kept = list(control_loop.of_application(name))
+        application = control_loop.application(name, (outcome.slot.key for outcome in kept))
         result = reconcile(cluster, application)
         differences = [
             f"{_summary(incremental)} instead of {_summary(plain)}"
             for incremental, plain in zip(kept, result.outcomes, strict=True)
             if _summary(incremental) != _summary(plain)
-            or (reconciler.may_act and incremental.slot.assignment != plain.slot.assignment)
+            or (control_loop.may_act and incremental.slot.assignment != plain.slot.assignment)
         ]
         if result.record != application.record:
             differences.append(f"{application.record} instead of {result.record}")

@@ -39,7 +39,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from supvisors.domain.runs import RunCommand
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
 
 _CALL_ID = "mutant"
 _STOP_BY_COMMAND = RunTracker.stop_by_command
@@ -73,7 +73,7 @@ def with_slots(change: Callable[[Slot], Slot]) -> type[Core]:
 
 
 def with_desired(**fields: Any) -> type[Core]:
-    """Return a core whose reconciler sees fixed values in some fields of the desired state."""
+    """Return a core whose control_loop sees fixed values in some fields of the desired state."""
     return with_slots(lambda slot: replace(slot, desired=replace(slot.desired, **fields)))
 
 

@@ -32,7 +32,7 @@ from supvisors.domain.runs import (
     Run,
     RunCommand,
 )
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.checker.history import Ending, Origin
 from tests.support.core.taps import Tap
 from tests.support.sim.recorder import HostRecorder

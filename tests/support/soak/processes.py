@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.utils import PROCESS_EVENT_HEADER
 from tests.support.live.harness import wait_for
 from tests.support.ports import free_port

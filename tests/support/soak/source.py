@@ -21,12 +21,12 @@ from pathlib import Path
 from typing import Final
 
 from supvisors.core.protocol.outputs import Publish
+from supvisors.daemon.log import Log
+from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port, port
 from supvisors.publisher.service import EventService
-from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
 
 #: The incarnation of the simulated supervisord.
 BOOT: Final = "00000000000000b1"

@@ -258,10 +258,10 @@ def running(arguments: Sequence[str | Path], output: Path, **variables: str) -> 
         process.wait()
 
 
-def make_certificate(directory: Path, name: str = "door") -> ssl.SSLContext:
+def make_certificate(directory: Path, name: str = "server") -> ssl.SSLContext:
     """Write NAME.crt and NAME.key; return the context of a client that trusts them."""
     arguments = (
-        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=door "
+        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=server "
         f"-addext subjectAltName=IP:127.0.0.1,DNS:ops.example.org "
         f"-keyout {name}.key -out {name}.crt"
     )

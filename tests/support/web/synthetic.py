@@ -22,11 +22,11 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
 from supvisors.core.protocol.outputs import EventGap, EventOutput, Publish
+from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.journal import Journal, JournalLimits
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
-from supvisors.system.log import Log
 from tests.support.live.harness import TIMEOUT_S
 from tests.support.ports import free_port
 from tests.support.web.harness import Caller, running

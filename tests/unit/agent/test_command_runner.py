@@ -9,8 +9,8 @@ import pytest
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.core.protocol.inputs import Input, MasterRequest
 from supvisors.core.protocol.outputs import CompleteRequest
+from supvisors.daemon.log import Log
 from supvisors.storage.saved_records import SavedRecords
-from supvisors.system.log import Log
 from tests.support.agent.contexts import VIEW, context_for
 from tests.support.agent.tapserver import async_test
 

@@ -21,9 +21,9 @@ from supvisors.bus.endpoint import Resolver
 from supvisors.config import PROBE_PORT_OFFSET, AddressEntry
 from supvisors.core.protocol.inputs import ProbeReport
 from supvisors.core.protocol.outputs import ProbeTarget
+from supvisors.daemon.log import Log
 from supvisors.plugin.guard import Guard
-from supvisors.runtime.liveness_probe import ProbePort
-from supvisors.system.log import Log
+from supvisors.supervision.liveness_probe import ProbePort
 from tests.support.agent.tapserver import TIMEOUT_S, async_test
 from tests.support.plugin.tapserver import BOOT, Loop
 from tests.support.ports import HOST, internal_port

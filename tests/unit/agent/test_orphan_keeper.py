@@ -21,6 +21,7 @@ from supvisors.core.protocol.inputs import (
     ReportsChanged,
     SupervisordDied,
 )
+from supvisors.daemon.log import Log
 from supvisors.domain.model import ProcessInfo, Timing
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import (
@@ -31,8 +32,7 @@ from supvisors.domain.runs import (
     ProcessCause,
     RunCommand,
 )
-from supvisors.runtime.pid_table import PidEntry, start_time
-from supvisors.system.log import Log
+from supvisors.supervision.pid_table import PidEntry, start_time
 
 #: Runs until it is killed.
 STAYS = "print(1, flush=True); input()"
@@ -95,7 +95,7 @@ class Orphans:
     def keep(self, is_ours: bool = True) -> OrphanKeeper:
         """Write a PID table as a dead supervisord would leave it, and start a keeper."""
         code = f"""
-from supvisors.runtime.pid_table import PidTableFile
+from supvisors.supervision.pid_table import PidTableFile
 import pickle
 entries = pickle.loads({pickle.dumps(tuple(self.entries))!r})
 PidTableFile({str(self.pid_table)!r}, entries).rewrite()

@@ -26,9 +26,9 @@ from supvisors.core.protocol.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
+from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.model import ProcessState
 from supvisors.domain.runs import Instructions, ProcessCause
-from supvisors.system.tasks import READ_SLICE_S
 from tests.support.agent.tapserver import (
     BOOT,
     Agent,
@@ -465,9 +465,9 @@ sys.stdin.read()
 """
 CHILD = """
 import asyncio, sys
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.agent.tap_link import TapLink
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 async def main():
     gone = asyncio.get_running_loop().create_future()
     position = MappedPosition(sys.argv[1] + ".cursor")

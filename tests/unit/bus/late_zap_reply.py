@@ -17,7 +17,7 @@ from supvisors.bus.endpoint import Endpoint, Resolver, system_lookup
 from supvisors.bus.zmq.connection_guard import ACCEPTED
 from supvisors.bus.zmq.curve import ZAP_ENDPOINT
 from supvisors.bus.zmq.peer_link import LocalLinkConfig, PeerLink
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from tests.support.ports import internal_port
 
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(52, b"\0")

@@ -26,8 +26,8 @@ from supvisors.core.protocol.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.protocol.messages import Heartbeat
+from supvisors.daemon.log import Log
 from supvisors.domain.model import SupvisorsState
-from supvisors.system.log import Log
 
 HEARTBEAT_S = 0.05
 

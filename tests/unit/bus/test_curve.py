@@ -14,8 +14,8 @@ import zmq
 from supvisors.bus.zmq.curve import EVENTS_DOMAIN, ZAP_ENDPOINT, CurveSecurity
 from supvisors.bus.zmq.handshakes import HandshakeLog
 from supvisors.bus.zmq.sockets import SocketSecurity as SecurityContract
+from supvisors.daemon.log import line
 from supvisors.keys import Keys
-from supvisors.system.log import line
 from tests.support.warning_log import WarningLog
 
 pytestmark = pytest.mark.slow  # handshakes take their time

@@ -22,9 +22,9 @@ from supvisors.bus.zmq.sockets import create_socket
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.protocol.inputs import BusInput, HeartbeatReceived, SnapshotReceived
 from supvisors.core.protocol.messages import Heartbeat
+from supvisors.daemon.file_limit import open_files
 from supvisors.domain.model import SupvisorsState
 from supvisors.keys import Keys
-from supvisors.system.file_limit import open_files
 from tests.support.bus.drivers import TIMEOUT_S, make_snapshot
 from tests.support.journal.harness import RecordingLog
 from tests.support.ports import internal_port

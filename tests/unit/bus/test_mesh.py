@@ -27,9 +27,9 @@ from supvisors.core.protocol.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.protocol.messages import Heartbeat, RosterEntry
+from supvisors.daemon.log import Log, line
+from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.model import ProcessInfo, ProcessState, SupvisorsState
-from supvisors.system.log import Log, line
-from supvisors.system.tasks import READ_SLICE_S
 from tests.support.bus.drivers import CODEC, TIMEOUT_S, MeshDriver, make_snapshot
 from tests.support.bus.links import TICK, Linked, Open
 

@@ -16,7 +16,7 @@ import supervisor
 import supvisors
 from supvisors.cli.setup import interpreter, interpreter_search, supervisor_conf
 from supvisors.cli.setup.interpreter import InterpreterCheck, Outcome, check_interpreter
-from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter
+from supvisors.cli.setup.interpreter_search import Interpreter
 from tests.support.cli.harness import BASE, RPC, run, write
 from tests.support.cli.processes import NOBODY_ID, running
 from tests.support.intruder import common_directory
@@ -61,7 +61,7 @@ def other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Environment:
 
 
 def found(conf: Path) -> Interpreter:
-    return find_interpreter(supervisor_conf.read(str(conf)))
+    return supervisor_conf.read(str(conf)).interpreter()
 
 
 def checked(conf: Path) -> InterpreterCheck:

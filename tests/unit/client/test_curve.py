@@ -17,10 +17,10 @@ import zmq
 from supvisors.client import Curve, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.core.protocol.outputs import Publish
+from supvisors.daemon.log import Log
 from supvisors.keys import KeyKind, KeyStore, make_pair_file
 from supvisors.publisher import HOST, ClientAuth, CurvePort
 from supvisors.publisher.service import EventService
-from supvisors.system.log import Log
 from tests.support.client.harness import BODIES, TIMEOUT_S
 from tests.support.intruder import NOBODY
 from tests.support.ports import free_port
@@ -47,8 +47,8 @@ def test_only_clients_with_an_authorized_key_can_connect(
 
     async def scenario() -> None:
         log = Log()
-        door = ClientAuth(str(state_dir), store.load(), "alpha", log)
-        events = EventService([CurvePort(HOST, port, door)], None, door, log)
+        auth = ClientAuth(str(state_dir), store.load(), "alpha", log)
+        events = EventService([CurvePort(HOST, port, auth)], None, auth, log)
         try:
             events.publish(Publish(BODIES["supvisors"]))
             async with connect(port=port, curve=curve) as stream:

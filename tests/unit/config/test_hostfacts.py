@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from supvisors.config import HostFacts
-from supvisors.system.host_facts import host_facts, ipv4_addresses, ipv6_addresses, names_in_hosts
+from supvisors.daemon.host_facts import host_facts, ipv4_addresses, ipv6_addresses, names_in_hosts
 
 FIB_TRIE = """\
 Main:

@@ -13,7 +13,7 @@ from tests.support.intruder import common_directory
 from tests.support.ports import free_port
 from tests.support.web.harness import make_certificate
 
-TLS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/"
+TLS = "http_certificate = %(here)s/server.crt\nhttp_key = %(here)s/"
 HOOK = "[supvisors_hook:h]\nurl = http://a/\n"
 
 
@@ -76,7 +76,7 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
 def test_an_invalid_http_option_is_reported_with_line_and_fix(
     tmp_path: Path, text: str, words: str
 ) -> None:
-    for name in ("door", "other") if TLS in text else ():
+    for name in ("server", "other") if TLS in text else ():
         make_certificate(tmp_path, name)
     write(tmp_path, "secret", "open.key").chmod(0o644)
     (fault,) = found(tmp_path, f"http_port = {free_port()}\n{text}")
@@ -105,5 +105,5 @@ def test_an_http_option_without_effect_causes_a_warning(
 def test_check_as_root_reports_a_tls_key_that_the_agents_user_cannot_read() -> None:
     with common_directory() as directory:
         make_certificate(directory)
-        (fault,) = found(directory, f"user = nobody\nhttp_port = {free_port()}\n{TLS}door.key")
+        (fault,) = found(directory, f"user = nobody\nhttp_port = {free_port()}\n{TLS}server.key")
     assert "the agent's user can read" in fault

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.base.plain_text import printable
 from supvisors.config import (
     OPTIONS,
     AddressEntry,
@@ -18,6 +17,7 @@ from supvisors.config import (
     StartingStrategy,
 )
 from supvisors.config.settings import default_quorum
+from supvisors.text.plain_text import printable
 from tests.support.settings import FILE, LINES, parse
 
 ALPHA = AddressEntry("alpha", "alpha", 65001)

@@ -13,7 +13,7 @@ from supvisors.agent.dump import read_dump
 from supvisors.core import Core, Policy
 from supvisors.core.explain import dry_run
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
-from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.messages import Request, RequestAction
 from supvisors.core.protocol.outputs import Output

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.journal import PageRead
-from supvisors.system.mapped_position import MappedPosition
 from tests.support.journal.harness import TIMEOUT_S, JournalHarness, sources
 
 FOREVER = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i"

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from supervisor import loggers
 
-from supvisors.base.files import UnreadableFileError
+from supvisors.files.reading import UnreadableFileError
 from supvisors.plugin.log_reading import ProgramLog
 from tests.support.intruder import NOBODY
 from tests.support.live.harness import descriptors

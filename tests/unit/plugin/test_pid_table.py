@@ -12,9 +12,9 @@ import pytest
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.pid_table import PidTable
-from supvisors.runtime import pid_table_files
-from supvisors.runtime.instance import Instance, pid_namespace
-from supvisors.runtime.pid_table import PidEntry, boot_id, start_time, survivors
+from supvisors.supervision import pid_table_files
+from supvisors.supervision.instance import Instance, pid_namespace
+from supvisors.supervision.pid_table import PidEntry, boot_id, start_time, survivors
 from tests.support.intruder import NOBODY
 
 PID = os.getpid()

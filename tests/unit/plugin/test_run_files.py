@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
+from supvisors.daemon.log import Log
 from supvisors.domain.runs import Instruction, Instructions
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.run_files import RunFiles
 from supvisors.storage.saved_records import SavedRecords
-from supvisors.system.log import Log
 from tests.support.intruder import NOBODY
 from tests.support.live.harness import wait_for
 

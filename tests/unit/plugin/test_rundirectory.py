@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.runtime.run_directory import claim, listen, locate, remove, remove_socket
+from supvisors.supervision.run_directory import claim, listen, locate, remove, remove_socket
 from tests.support.intruder import NOBODY, between_calls, common_directory, run_as_nobody
 
 pytestmark = pytest.mark.needs("root")

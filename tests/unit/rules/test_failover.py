@@ -12,7 +12,7 @@ from supvisors.plugin.failover_rules import read_group_rules
 from supvisors.rules import lint_rules
 from supvisors.rules.changes import changes
 from supvisors.rules.summary import describe_moves
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.rules.harness import book, errors_of, in_application, warnings
 
 TOGETHER = "<failover>together</failover>"

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.protocol.messages import Fence
+from supvisors.daemon.log import Log
 from supvisors.storage import background_save as module
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
-from supvisors.system.log import Log
 from tests.support.journal.harness import RecordingLog
 from tests.support.live.harness import wait_for
 

@@ -14,9 +14,9 @@ from supvisors.agent.startup import StartupError, keys_in, open_log, prepare_sta
 from supvisors.agent.tap_frames import HelloFrame
 from supvisors.cli.setup.owner import Owner, acting_as
 from supvisors.config import HostFacts, Settings, parse_settings
+from supvisors.daemon.log import Log
 from supvisors.keys import KeyStore
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
-from supvisors.system.log import Log
 from tests.support.intruder import NOBODY
 from tests.support.warning_log import WarningLog
 

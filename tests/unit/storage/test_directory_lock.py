@@ -13,9 +13,9 @@ import pytest
 from supervisor.options import UnhosedConfigParser
 
 from supvisors.plugin.config_hook import collect
-from supvisors.runtime.instance import Instance, configured, owner_of, pid_namespace
-from supvisors.runtime.pid_table import boot_id, start_time
 from supvisors.storage.directory_lock import StateDirInUseError, StateDirLock
+from supvisors.supervision.instance import Instance, configured, owner_of, pid_namespace
+from supvisors.supervision.pid_table import boot_id, start_time
 
 HOLD = """
 import fcntl, sys

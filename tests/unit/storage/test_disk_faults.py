@@ -19,6 +19,9 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq import engine as engine_module
 from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.core.protocol.messages import Fence, RosterEntry
+from supvisors.daemon.log import Log
+from supvisors.daemon.mapped_position import MappedPosition
+from supvisors.daemon.position_file import PositionFile
 from supvisors.journal import HistoryEntry, Journal, pending_journal, write_buffer
 from supvisors.journal import journal as journal_module
 from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
@@ -28,9 +31,6 @@ from supvisors.publisher.service import EventService
 from supvisors.storage import background_save
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
-from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
-from supvisors.system.position_file import PositionFile
 from supvisors.web.hooks import store as store_module
 from supvisors.web.hooks.store import HookStore
 from tests.support.disks import Disk, mounted_disk

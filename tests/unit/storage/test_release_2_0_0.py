@@ -28,16 +28,16 @@ import pytest
 
 from supvisors.agent import backup_file
 from supvisors.core.protocol.records import Assignment
+from supvisors.daemon.log import Log
+from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.runs import Phase
 from supvisors.journal.spool import parse_item
 from supvisors.keys.store import KeyStore
-from supvisors.runtime.instance import owner_of
 from supvisors.storage.record_file import ALARMS, INSTRUCTIONS, LAST_KNOWN, StateFile
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableFile
 from supvisors.storage.tokens import TokenStore
-from supvisors.system.log import Log
-from supvisors.system.position_file import PositionFile
+from supvisors.supervision.instance import owner_of
 from supvisors.web.hooks.store import HookStore
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies

@@ -8,9 +8,9 @@ from supvisors.core.protocol.inputs import Started
 from supvisors.core.protocol.limits import NUMBER_MAX
 from supvisors.core.protocol.messages import Absence, Fence
 from supvisors.core.protocol.records import Cause, DesiredState
+from supvisors.daemon.log import Log
 from supvisors.storage.record_file import ABSENCES, DESIRED, FENCES, StateFile
 from supvisors.storage.saved_records import SavedRecords
-from supvisors.system.log import Log
 
 
 def test_saved_records_with_an_implausibly_high_timestamp_or_generation_are_skipped(

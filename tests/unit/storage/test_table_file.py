@@ -9,9 +9,9 @@ import pytest
 
 from supvisors.core.protocol.messages import Batch, SavedTable, Version, Vote
 from supvisors.core.protocol.records import ApplicationRecord, Cause, DesiredState, HostRecord
+from supvisors.daemon.log import Log
 from supvisors.storage.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
 from supvisors.storage.table_format import TableFormatError
-from supvisors.system.log import Log
 
 PROMISE = Vote(3, "alpha", "1")
 HOST = HostRecord("beta", "boot", "secret")

@@ -40,13 +40,13 @@ from supvisors.agent.checks.schedule import (
 from supvisors.agent.local_actions import Supervisord
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
+from supvisors.daemon.file_limit import has_spare_files
+from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, hide_url_secrets
-from supvisors.runtime.run_tracker import ERROR_LENGTH_MAX
-from supvisors.system.file_limit import has_spare_files
-from supvisors.system.log import Log
-from supvisors.system.tasks import start_task
+from supvisors.supervision.runs.tracker import ERROR_LENGTH_MAX
 
 #: The limit on concurrent attempts of one check, for all processes of a program together.
 ATTEMPTS_MAX: Final = 8

@@ -24,10 +24,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeVar
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
+from supvisors.daemon.memory import Memory, measure_memory
+from supvisors.daemon.tasks import in_thread
 from supvisors.domain.notice import Notice
-from supvisors.runtime.process_tree import ProcessStat, ProcessTree, all_pids
-from supvisors.system.memory import Memory, measure_memory
-from supvisors.system.tasks import in_thread
+from supvisors.supervision.process_tree import ProcessStat, ProcessTree, all_pids
 
 #: How much of the end of a command's output is kept.
 OUTPUT_BYTES: Final = 200

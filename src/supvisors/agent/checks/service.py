@@ -20,9 +20,9 @@ from supvisors.core.protocol.inputs import (
     ProcessListLoaded,
     ReportsChanged,
 )
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
-from supvisors.system.log import Log
 
 #: Further warnings are only logged, because warnings are part of every heartbeat.
 WARNINGS_MAX: Final = 5

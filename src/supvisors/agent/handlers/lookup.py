@@ -11,7 +11,6 @@ from enum import StrEnum
 from typing import TypeVar
 
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
-from supvisors.base.unknown_names import listed, unknown_name
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.rulebook import RuleBook
@@ -23,6 +22,7 @@ from supvisors.domain.model import (
     SupvisorsState,
     namespec,
 )
+from supvisors.text.unknown_names import listed, unknown_name
 
 _Strategy = TypeVar("_Strategy", bound=StrEnum)
 

@@ -12,9 +12,9 @@ from typing import Final
 
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError
 from supvisors.api.results import ControlBody
-from supvisors.base.unknown_names import listed
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import AddressState, ProcessState
+from supvisors.text.unknown_names import listed
 
 #: How long this agent's state may lag behind that of the host that responded.
 LAG_S: Final = 2.0

@@ -19,11 +19,11 @@ from supvisors.agent.handlers.context import (
 from supvisors.agent.handlers.outcome import UP_STATES, Outcome
 from supvisors.api.results import ControlBody
 from supvisors.api.table import exclusive_pair
-from supvisors.base.unknown_names import listed, unknown_name
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.protocol.messages import Request
 from supvisors.core.reconciler.model import Reason, State
+from supvisors.text.unknown_names import listed, unknown_name
 
 _IDLE: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED)
 

@@ -20,7 +20,7 @@ from supvisors.agent.handlers.context import (
 )
 from supvisors.api.results import DryRunBody
 from supvisors.core.explain.dry_run import DryRunOutcome, PlannedCommand, try_loss, try_request
-from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.domain.model import AddressState
 

@@ -36,10 +36,10 @@ from supvisors.bus import ResponseCallback
 from supvisors.core.protocol.messages import EventHistory
 from supvisors.core.protocol.outputs import EventOutput
 from supvisors.core.view import ReachableDirector
+from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import start_task
 from supvisors.domain.model import SupvisorsState
 from supvisors.journal import PageRead
-from supvisors.system.log import Log
-from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import LOST_SUFFIX
 
 #: While a response is pending: the polling interval, the retry interval and the timeout.

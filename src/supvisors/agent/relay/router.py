@@ -13,6 +13,7 @@ from typing import Final
 from supvisors.agent.alarms import Alarms
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.control_socket import ControlSocket
+from supvisors.agent.event_outbox import EventOutbox
 from supvisors.agent.handlers.lookup import is_application
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.relay.follower import FeedFollower
@@ -29,17 +30,16 @@ from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
 from supvisors.core.protocol.messages import HostLost, PublishedEvent
 from supvisors.core.protocol.outputs import EventOutput, EventsBegin, LogEntry, Publish
+from supvisors.daemon.log import Log
+from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.model import (
     PRESENT_STATES,
     ProcessEvent,
 )
 from supvisors.domain.notice import Notice, unwritable
-from supvisors.journal.outbox import EventOutbox
 from supvisors.publisher.service import EventService
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import LAST_KNOWN
-from supvisors.system.log import Log
-from supvisors.system.position_file import PositionFile
 
 #: The file in `state_dir` with the position of the last event that the NATS stream has stored.
 STREAM_MARK: Final = "stream.mark"

@@ -35,15 +35,15 @@ from supvisors.agent.throttle import Throttle
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, ControlResponse, as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED, Routing
-from supvisors.base.plain_text import printable
 from supvisors.bus import ResponseCallback
 from supvisors.bus.codec import RESPONSE_BYTES_MAX
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.protocol.messages import HistoryQuery
 from supvisors.core.protocol.outputs import EventOutput, LogEntry
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.journal import PageRead
 from supvisors.publisher.service import EventService
-from supvisors.system.clock import wall_clock_ms
+from supvisors.text.plain_text import printable
 from supvisors.wire.requests import PAGE_RECORDS_MAX
 
 #: The fraction of CPU time for snapshots and journal pages.

@@ -34,9 +34,9 @@ from supvisors.bus.nats.overrides import NatsMessage
 from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.bus.nats.server_pool import ServerPool
 from supvisors.core.protocol.inputs import NatsLink
+from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import start_task
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
-from supvisors.system.tasks import start_task
 
 #: The longest pause between attempts. It is random, so that hosts do not all reconnect at once.
 RETRY_S: Final = 0.5

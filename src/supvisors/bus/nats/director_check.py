@@ -10,7 +10,7 @@ from nats import errors
 from supvisors.bus.nats.client import NatsClient, NatsOptions
 from supvisors.bus.nats.server_errors import NatsWarnings
 from supvisors.bus.nats.subjects import Subjects, token_of
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 
 TIMEOUT_S: Final = 3.0
 

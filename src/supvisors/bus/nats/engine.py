@@ -20,8 +20,8 @@ from supvisors.bus.nats.transport import NatsTransport
 from supvisors.core.protocol.inputs import NatsLink, TableStreamLost
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
 
 _ANONYMOUS: Final = Notice(
     "nats_anonymous",

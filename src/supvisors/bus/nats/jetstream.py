@@ -28,8 +28,8 @@ from supvisors.core.plausibility import is_plausible_counter
 from supvisors.core.protocol.inputs import LeaseResult
 from supvisors.core.protocol.messages import LeaseValue
 from supvisors.core.protocol.outputs import LeaseOutput, WriteLease
+from supvisors.daemon.tasks import start_task
 from supvisors.domain.notice import Notice
-from supvisors.system.tasks import start_task
 
 VERSION_MIN: Final = (2, 11)
 REPLICAS: Final = 3
@@ -159,7 +159,7 @@ async def get_message(
 class DurableStream:
     """Stores and reads the process events of all hosts in a JetStream stream.
 
-    Its methods raise `StoreError` on failure. `journal/outbox.py` is the writer.
+    Its methods raise `StoreError` on failure. `agent/event_outbox.py` is the writer.
     """
 
     def __init__(self, connection: NatsConnection, subjects: Subjects) -> None:

@@ -18,7 +18,7 @@ from nats import errors
 from supvisors.bus.nats.client import IDLE_CHECKS, NO_RESPONSE, NatsClient, NatsOptions
 from supvisors.bus.nats.overrides import MessageHandler
 from supvisors.bus.nats.server_errors import NatsWarnings
-from supvisors.system.tasks import start_task
+from supvisors.daemon.tasks import start_task
 
 _BACKLOG_DISCARDED: Final = "the messages of a flood were discarded"
 

@@ -15,8 +15,8 @@ from typing import Final
 from nats import errors
 
 from supvisors.bus.recent import RECENT_S
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
 
 _DENIED: Final = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"', re.I)
 #: Hides the name of the lease key, which only directors may know.

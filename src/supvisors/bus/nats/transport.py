@@ -27,8 +27,8 @@ from supvisors.bus.session import UNKNOWN
 from supvisors.bus.validation import ADDRESS_NAME
 from supvisors.core.protocol.inputs import NatsLink
 from supvisors.core.protocol.messages import Heartbeat
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
 
 #: The most peers that a director accepts.
 PEERS_MAX: Final = 10_000

@@ -25,8 +25,8 @@ import zmq
 from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.zmq.curve import ZAP_ENDPOINT, ZAP_VERSION
 from supvisors.bus.zmq.sockets import HANDSHAKE_MS, SocketReader
-from supvisors.system.connection_inspector import NOT_ACCEPTED_UID, ConnectionInspector, surplus
-from supvisors.system.file_limit import open_count, open_files
+from supvisors.daemon.connection_inspector import NOT_ACCEPTED_UID, ConnectionInspector, surplus
+from supvisors.daemon.file_limit import open_count, open_files
 
 #: The connection limit is the base plus four for each peer: two, and two more while it restarts.
 CONNECTIONS_BASE: Final = 64

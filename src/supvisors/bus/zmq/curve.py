@@ -30,8 +30,8 @@ from zmq.utils import z85
 
 from supvisors.bus.zmq.handshakes import REMOVED_STATUS, HandshakeFailure, HandshakeLog, failure_of
 from supvisors.bus.zmq.monitor import HandshakeMonitor, watch_socket
+from supvisors.daemon.log import Log
 from supvisors.keys import Keys
-from supvisors.system.log import Log
 
 #: The endpoint to which libzmq sends authentication requests (ZAP, RFC 27).
 ZAP_ENDPOINT: Final = "inproc://zeromq.zap.01"

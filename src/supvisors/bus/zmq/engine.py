@@ -25,10 +25,10 @@ from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.protocol.inputs import RemovalReported
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
+from supvisors.daemon.connection_inspector import can_identify_peers
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.keys import Keys, KeysError, KeyStore
-from supvisors.system.connection_inspector import can_identify_peers
-from supvisors.system.log import Log
 
 _REFUSED: Final = "rejected because of their key"
 _DISCONNECTED: Final = "connections cut"

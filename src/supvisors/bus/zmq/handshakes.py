@@ -13,7 +13,7 @@ from typing import Final
 
 import zmq
 
-from supvisors.system.log import Facts, Log
+from supvisors.daemon.log import Facts, Log
 
 #: The length of a logging window. Each failure of a peer or key is logged once in a window.
 REPEAT_S: Final = 60.0

@@ -24,8 +24,8 @@ from supvisors.bus.zmq.sockets import (
     SocketReader,
     create_socket,
 )
+from supvisors.daemon.log import Log
 from supvisors.keys.pairs import new_pair
-from supvisors.system.log import Log
 
 #: The queue length for one client, in each direction.
 QUEUE: Final = 2

@@ -19,7 +19,7 @@ from supvisors.bus.codec import RESPONSE_BYTES_MAX, STREAM_BYTES_MAX
 from supvisors.bus.endpoint import Endpoint, Resolver, literal, url
 from supvisors.bus.zmq.reconnect import Reconnector
 from supvisors.bus.zmq.sockets import RECONNECT_MS_MAX, SocketReader, SocketSecurity, create_socket
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 
 #: The queue length for heartbeats and records, on each side of a link.
 STREAM_QUEUE: Final = 1000

@@ -18,9 +18,9 @@ from typing import Any, Final, Protocol
 import zmq
 
 from supvisors.bus.endpoint import url
-from supvisors.system.log import Log
-from supvisors.system.receive_guard import count_delivered
-from supvisors.system.tasks import READ_SLICE_S
+from supvisors.daemon.log import Log
+from supvisors.daemon.receive_guard import count_delivered
+from supvisors.daemon.tasks import READ_SLICE_S
 
 #: The most messages that are read from one socket before other work can run.
 BATCH: Final = 100

@@ -36,8 +36,8 @@ from supvisors.bus.zmq.sockets import (
     disconnect_sender,
 )
 from supvisors.core.protocol.messages import Heartbeat
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
 
 #: SUB sockets filter by prefix. Short heartbeats are marked by a leading space, which is valid
 #: JSON.

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from typing import Final, Literal
 
 from supvisors.api.results import AvailabilityBody
-from supvisors.base.plain_text import json_text
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.patterns import OWN_GROUPS
+from supvisors.text.plain_text import json_text
 
 _Duration = Literal[
     "healthy_ms", "progressing_ms", "degraded_ms", "down_ms", "stopped_ms", "unknown_ms"

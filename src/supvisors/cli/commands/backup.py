@@ -9,7 +9,6 @@ from typing import Annotated, Final
 import typer
 
 from supvisors.api.results import RestoreBody
-from supvisors.base.plain_text import in_xml, printable
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
@@ -17,7 +16,8 @@ from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.client.errors import CommandError
-from supvisors.system.atomic_file import write_file
+from supvisors.daemon.atomic_file import write_file
+from supvisors.text.plain_text import in_xml, printable
 
 #: A longer file is not a backup, and would not fit through supervisord.
 BYTES_MAX: Final = 32 * 1024 * 1024

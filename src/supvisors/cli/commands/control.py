@@ -8,7 +8,6 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import ControlBody
-from supvisors.base.plain_text import printable
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
@@ -31,6 +30,7 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import StartingStrategy
+from supvisors.text.plain_text import printable
 
 StrategyOption = Annotated[
     str,

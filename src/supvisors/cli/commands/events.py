@@ -10,7 +10,6 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
-from supvisors.base.plain_text import json_text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.errors import suppress_broken_pipe
@@ -37,6 +36,7 @@ from supvisors.cli.show.streaming import (
 )
 from supvisors.cli.show.tables import date_text
 from supvisors.config import EVENT_HOST
+from supvisors.text.plain_text import json_text
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS, body_as_dict, header_of
 from supvisors.wire.sync.outputs import Event, Status

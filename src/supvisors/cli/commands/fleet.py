@@ -16,7 +16,6 @@ from typing import Annotated, Final, TypeVar
 import typer
 
 from supvisors.api.results import CheckBody, RereadBody, VersionsBody
-from supvisors.base.plain_text import printable
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
@@ -28,6 +27,7 @@ from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import printable
 
 OnlyArgument = Annotated[
     list[str] | None,

@@ -12,7 +12,6 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import HistoryEntryBody
-from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -27,6 +26,7 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
 from supvisors.client.errors import CommandError
+from supvisors.text.plain_text import json_text, printable
 
 
 @top_level("Troubleshoot", 30)

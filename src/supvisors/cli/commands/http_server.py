@@ -16,7 +16,6 @@ from urllib.parse import urlsplit
 import typer
 
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.base.plain_text import json_text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -25,7 +24,8 @@ from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.config.addresslist import is_loopback
-from supvisors.system.atomic_file import make_directory, write_file
+from supvisors.daemon.atomic_file import make_directory, write_file
+from supvisors.text.plain_text import json_text
 
 hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 

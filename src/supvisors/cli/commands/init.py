@@ -35,10 +35,10 @@ from supvisors.cli.show.question import YesOption
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
+from supvisors.daemon.host_facts import host_facts, reachable_address
 from supvisors.rules import ClusterRules, find_files, parse_rules
 from supvisors.storage.directory_check import LOST_KEY_HINT
 from supvisors.storage.record_file import ROSTER
-from supvisors.system.host_facts import host_facts, reachable_address
 
 _NAMES_SHOWN_MAX: Final = 5
 

@@ -46,12 +46,12 @@ from supvisors.client.supervisord import AgentClient
 from supvisors.config import AddressEntry, ConfigError, locate_in_files
 from supvisors.config.addresslist import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
+from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.host_facts import host_facts
 from supvisors.plugin.config_hook import FACTORY
 from supvisors.rules import find_files, parse_files
 from supvisors.storage import table_file
 from supvisors.storage.record_file import ABSENCES, FENCES, REPORTS, ROSTER, StateError, StateFile
-from supvisors.system.atomic_file import make_directory
-from supvisors.system.host_facts import host_facts
 
 #: How long `leave` waits for the agent to save the removal of its host.
 REMOVAL_SAVED_TIMEOUT_S: Final = 10.0

@@ -33,9 +33,9 @@ from supvisors.config import (
 from supvisors.config.addresslist import find_local
 from supvisors.config.classic import Translation
 from supvisors.config.problem import PLUGIN_SECTION, SECTION
+from supvisors.daemon.host_facts import host_facts
 from supvisors.rules import combine_files, find_files, read_file
 from supvisors.rules.migrate import migrate_rules
-from supvisors.system.host_facts import host_facts
 
 DIFFERENCES: Final = (
     "'disable' does not stop a process.",

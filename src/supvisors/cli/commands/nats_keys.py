@@ -13,9 +13,6 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.base.exposure import exposed
-from supvisors.base.files import read_whole
-from supvisors.base.installation import extra_hint
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
 from supvisors.bus.nats.server_conf import Role, RoleUser, account
 from supvisors.cli.commands.collected_keys import (
@@ -32,6 +29,9 @@ from supvisors.cli.setup.owner import Owner, acting_as, owner_of
 from supvisors.client.errors import CommandError
 from supvisors.config import Settings
 from supvisors.config.addresslist import is_name
+from supvisors.files.exposure import exposed
+from supvisors.files.installation import extra_hint
+from supvisors.files.reading import read_whole
 from supvisors.storage.credentials import FILE_BYTES_MAX, SEED
 
 _COLLECT_HINT: Final = collect_hint("supvisors keys nats --init")

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Final
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.base.plain_text import printable
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import printable
 
 if TYPE_CHECKING:
     from supvisors.api.results import PlanBody

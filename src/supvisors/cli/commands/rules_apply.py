@@ -9,7 +9,6 @@ from typing import Annotated, Final
 import typer
 
 from supvisors.api.results import RulesBody
-from supvisors.base.plain_text import in_xml, printable
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
@@ -24,6 +23,7 @@ from supvisors.client.errors import CommandError
 from supvisors.client.server_url import is_url
 from supvisors.config import ConfigError
 from supvisors.rules import find_files, read_file
+from supvisors.text.plain_text import in_xml, printable
 
 _OUTCOMES: Final = {
     "applied": "applied on {hosts}",

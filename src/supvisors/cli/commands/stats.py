@@ -14,7 +14,6 @@ import typer
 from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics, ProcessStatistics
-from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -29,6 +28,7 @@ from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import json_text, printable
 
 HOSTS_AT_A_TIME: Final = 16
 _HOST_TITLES: Final = ("CPU", "MEMORY", "LOAD", "FULLEST DISK", "READ, WRITTEN", "RECEIVED, SENT")

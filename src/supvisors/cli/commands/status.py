@@ -18,7 +18,6 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.base.plain_text import printable
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -29,6 +28,7 @@ from supvisors.cli.show.health import copies_text, health_text, is_health_shown,
 from supvisors.cli.show.tables import MS_PER_S, open_console, print_table, state_text
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import printable
 
 if TYPE_CHECKING:
     from supvisors.api.results import (

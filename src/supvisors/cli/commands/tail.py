@@ -22,7 +22,6 @@ import typer
 
 from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
-from supvisors.base.plain_text import json_text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
@@ -39,6 +38,7 @@ from supvisors.cli.remote.names import (
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
+from supvisors.text.plain_text import json_text
 
 TAIL_BYTES: Final = 1600
 _CHARACTER_BYTES_MAX: Final = 4

@@ -13,7 +13,6 @@ from typing import Annotated, Any
 import typer
 
 from supvisors.api.roles import Role
-from supvisors.base.plain_text import json_text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_notice
 from supvisors.cli.remote.names import JsonOption
@@ -22,6 +21,7 @@ from supvisors.cli.setup.key_target import key_target_of
 from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.client.errors import CommandError
 from supvisors.storage.tokens import TokenStore, new_token, record_of
+from supvisors.text.plain_text import json_text
 
 TokenName = Annotated[
     str, typer.Argument(metavar="NAME", help="Name of the token, shown in the history and in logs.")

@@ -13,7 +13,6 @@ from typing import Annotated
 
 import typer
 
-from supvisors.base.installation import extra_hint
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.http_server import user_name
 from supvisors.cli.remote.server import find_server
@@ -33,6 +32,7 @@ from supvisors.cli.top.port_reader import PortReader
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import Server
 from supvisors.config import EVENT_HOST
+from supvisors.files.installation import extra_hint
 
 
 @top_level("Monitor", 20)

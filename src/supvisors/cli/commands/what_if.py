@@ -7,7 +7,6 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import DryRunBody
-from supvisors.base.plain_text import json_text, printable
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.control import (
     ArgsOption,
@@ -34,6 +33,7 @@ from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.domain.model import StartingStrategy
+from supvisors.text.plain_text import json_text, printable
 
 what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 

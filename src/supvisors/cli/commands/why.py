@@ -11,7 +11,6 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.api.results import FactsBody, WhyBody
-from supvisors.base.plain_text import printable
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
@@ -28,6 +27,7 @@ from supvisors.cli.show.tables import (
     state_text,
 )
 from supvisors.domain.notice import with_details
+from supvisors.text.plain_text import printable
 
 _LABEL_WIDTH: Final = len("restarts")
 #: The description of each intent (desired state) of a process.

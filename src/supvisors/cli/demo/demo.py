@@ -24,7 +24,6 @@ import zmq.asyncio
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.base.installation import extra_hint, pip_command
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.http_server import open_link
 from supvisors.cli.demo.hosts import NAMES, TRIO, SupervisordHost, directors_of, hosts
@@ -37,6 +36,7 @@ from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.show import clock_text, show
 from supvisors.client.commands import Commands
 from supvisors.client.errors import CommandError
+from supvisors.files.installation import extra_hint, pip_command
 from supvisors.storage import credentials
 from supvisors.web.startup import LIBRARIES
 

@@ -11,11 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Final, Generic, TypeVar
 
-from supvisors.base.plain_text import printable
-from supvisors.base.unknown_names import unknown_name
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import printable
+from supvisors.text.unknown_names import unknown_name
 
 #: The maximum number of concurrent calls. A director queues this many requests for one member.
 CONCURRENT_CALLS_MAX: Final = 16

@@ -15,12 +15,12 @@ from concurrent import futures
 from typing import Final, TypeVar
 
 from supvisors.api.results import PlanBody
-from supvisors.base.plain_text import printable, printable_lines
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.show.progress import waiting_for
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
+from supvisors.text.plain_text import printable, printable_lines
 
 #: How often the plans are polled.
 POLL_PERIOD_S: Final = 0.3

@@ -76,7 +76,7 @@ def check_names(
     Raises:
         CommandError: a name is unknown. The message suggests the closest known name.
     """
-    from supvisors.base.unknown_names import unknown_name  # difflib would slow down `--help`
+    from supvisors.text.unknown_names import unknown_name  # difflib would slow down `--help`
 
     known_hosts = [body["address_name"] for body in status["addresses"]]
     for name in hosts:

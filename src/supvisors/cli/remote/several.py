@@ -13,9 +13,9 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Annotated, Any
 
-from supvisors.base.plain_text import printable
 from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
 from supvisors.client.errors import CommandError
+from supvisors.text.plain_text import printable
 
 
 def several(command: Callable[..., None]) -> Callable[..., int]:

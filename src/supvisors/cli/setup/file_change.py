@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from supvisors.client.errors import CommandError
-from supvisors.system.atomic_file import sync_directory
+from supvisors.daemon.atomic_file import sync_directory
 
 #: supervisord and the agent may run as other users, and the files that we create hold no secrets.
 NEW_FILE_MODE: Final = 0o644

@@ -21,8 +21,6 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from supvisors.base.expansion import expand
-from supvisors.base.exposure import exposed
 from supvisors.cli.demo import example_app
 from supvisors.cli.errors import print_notice
 from supvisors.cli.setup import supervisor_conf
@@ -31,7 +29,6 @@ from supvisors.cli.setup.file_change import FileChange, content_of
 from supvisors.cli.setup.interpreter import check_interpreter
 from supvisors.cli.setup.interpreter_search import (
     UnknownInterpreterError,
-    find_interpreter,
     uses_file,
 )
 from supvisors.cli.setup.key_target import KeyTarget
@@ -48,11 +45,13 @@ from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
 from supvisors.config import AddressEntry, ConfigError, ConfigProblem, Settings, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
+from supvisors.daemon.host_facts import host_facts
+from supvisors.files.exposure import exposed
 from supvisors.keys import KeyStore
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
-from supvisors.runtime.state_dir import SYSTEM_DIRECTORY, other_owner
 from supvisors.storage import directory_check
-from supvisors.system.host_facts import host_facts
+from supvisors.supervision.state_dir import SYSTEM_DIRECTORY, other_owner
+from supvisors.text.expansion import expand
 from supvisors.web import startup
 
 #: The rules file, in the directory of the main configuration file.
@@ -350,7 +349,7 @@ class HostSetup:
     def _supervisord_user(self) -> Owner | None:
         with suppress(UnknownInterpreterError):  # `check_interpreter` reports it
             if not self.is_new:
-                return configured_user(self.reading) or find_interpreter(self.reading).user
+                return configured_user(self.reading) or self.reading.interpreter().user
         return None
 
     def _state_dir(self) -> str:

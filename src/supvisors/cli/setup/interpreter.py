@@ -21,16 +21,15 @@ from typing import Final
 from supervisor.options import VERSION
 
 from supvisors import __version__
-from supvisors.base.installation import classic_conflict, source_arguments
 from supvisors.cli.setup.interpreter_search import (
     Interpreter,
     UnknownInterpreterError,
-    find_interpreter,
 )
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
+from supvisors.files.installation import classic_conflict, source_arguments
 from supvisors.plugin.config_hook import TAP_VARIABLE
-from supvisors.runtime import pid_table_files
+from supvisors.supervision import pid_table_files
 
 TIMEOUT_S = 30
 SUPERVISOR_MIN: Final = (4, 2, 5)
@@ -148,7 +147,7 @@ def check_interpreter(reading: ParsedConf) -> InterpreterCheck:
     if conflict := classic_conflict():
         return result(Outcome.UNSUITABLE, *conflict)
     try:
-        interpreter = find_interpreter(reading)
+        interpreter = reading.interpreter()
         needs_restart = _verify(interpreter, checks_agent=not reading.has_own_program)
     except _UnsuitableError as error:
         return result(Outcome.UNSUITABLE, *error.args)

@@ -18,22 +18,19 @@ import stat
 import struct
 import sys
 import time
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from supvisors.base.exposure import exposed
-from supvisors.base.files import read_end
 from supvisors.cli.setup.owner import Owner
 from supvisors.client.conf_file import search_paths
+from supvisors.files.exposure import exposed
+from supvisors.files.reading import read_end
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
-from supvisors.runtime.pid_table import boot_ns, start_time
-from supvisors.runtime.process_tree import all_pids
-
-if TYPE_CHECKING:
-    from supvisors.cli.setup.supervisor_conf import ParsedConf
+from supvisors.supervision.pid_table import boot_ns, start_time
+from supvisors.supervision.process_tree import all_pids
 
 #: In systemd's order of precedence.
 UNIT_DIRECTORIES = (
@@ -79,19 +76,20 @@ class Interpreter:
     started_s: float = 0
 
 
-def find_interpreter(reading: ParsedConf) -> Interpreter:
+def find_interpreter(conf_file: str, pidfile: str, sockets: Iterable[str]) -> Interpreter:
     """Return the interpreter of the running supervisord, or else of the installed one.
+
+    Args:
+        sockets: the paths of supervisord's Unix sockets.
 
     Raises:
         UnknownInterpreterError: there is no supervisord, or its interpreter cannot be determined.
     """
-    if reading.daemon is not None:
-        return reading.daemon
-    for pid in _users_of_file_first(_candidate_pids(reading), reading.file):
+    for pid in _users_of_file_first(_candidate_pids(conf_file, pidfile, sockets), conf_file):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has exited
             if _supervisord_arguments(pid) is not None and _shares_our_root(pid):
                 return _interpreter_of_process(pid)
-    if interpreter := _interpreter_of_systemd_unit(reading.file):
+    if interpreter := _interpreter_of_systemd_unit(conf_file):
         return interpreter
     script = shutil.which("supervisord") or shutil.which(
         "supervisord", path=os.path.dirname(sys.executable)
@@ -187,24 +185,22 @@ def _users_of_file_first(pids: Iterator[int], file: str) -> Iterator[int]:
     yield from others
 
 
-def _candidate_pids(reading: ParsedConf) -> Iterator[int]:
+def _candidate_pids(conf_file: str, pidfile: str, sockets: Iterable[str]) -> Iterator[int]:
     with suppress(OSError, ValueError):
-        yield int(read_end(reading.pidfile, 32))
-    for path in (server["file"] for server in reading.servers if "file" in server):
+        yield int(read_end(pidfile, 32))
+    for path in sockets:
         with suppress(OSError, ValueError), socket.socket(socket.AF_UNIX) as connection:
             connection.setblocking(False)
             connection.connect(path)
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
             yield struct.unpack("3i", credentials)[0]
-    if reading.daemon is not None:
-        yield reading.daemon.pid
     # The pid file may have been edited, and a daemon's socket names the parent that has exited.
     # Any user can name this file in a command line, so only those who control it are considered.
     for pid in sorted(all_pids()):
         with suppress(OSError):
             file = _configuration_in(_supervisord_arguments(pid) or [])
-            is_same = file and os.path.samefile(Path(f"/proc/{pid}/cwd", file), reading.file)
-            if is_same and _ids(pid)[0] in (0, os.geteuid(), os.stat(reading.file).st_uid):
+            is_same = file and os.path.samefile(Path(f"/proc/{pid}/cwd", file), conf_file)
+            if is_same and _ids(pid)[0] in (0, os.geteuid(), os.stat(conf_file).st_uid):
                 yield pid
 
 

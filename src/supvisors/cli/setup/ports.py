@@ -15,11 +15,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from supvisors.base.files import read_end
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import BUS_PORT_OFFSETS, EVENT_HOST, AddressEntry, ConfigProblem
-from supvisors.runtime.liveness_probe import listening
+from supvisors.files.reading import read_end
+from supvisors.supervision.liveness_probe import listening
 
 #: Supervisor first binds the socket's path with its pid appended, so the limit leaves room for
 #: that.

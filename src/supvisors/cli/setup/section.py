@@ -12,17 +12,18 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.base.releases import stable_path
 from supvisors.cli.setup.floating_ip import floating_ip_warnings, stored_rules
 from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
+from supvisors.daemon.file_limit import hard_limit, too_many_addresses
+from supvisors.daemon.host_facts import host_facts
+from supvisors.files.releases import stable_path
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import ClusterRules, lint_rules, parse_files, read_configured_files, read_file
 from supvisors.rules.diagnostics import in_file_order
 from supvisors.rules.validation import validate_rules
-from supvisors.runtime.state_dir import other_owner
 from supvisors.storage import directory_check
 from supvisors.storage.credentials import nats_problems
 from supvisors.storage.roster_file import (
@@ -33,8 +34,7 @@ from supvisors.storage.roster_file import (
     with_directors,
     with_roster,
 )
-from supvisors.system.file_limit import hard_limit, too_many_addresses
-from supvisors.system.host_facts import host_facts
+from supvisors.supervision.state_dir import other_owner
 
 #: Extracts the host names from an `address_list`, even if it is invalid.
 _HOST_NAMES: Final = re.compile(r"(?:^|,)\s*<?([\w.-]+)")

@@ -25,13 +25,12 @@ from supervisor.options import (
     normalize_path,
 )
 
-from supvisors.base.expansion import expand, strict_expansion
-from supvisors.base.files import can_be_read_back
 from supvisors.cli.setup.daemon import find_daemon, paths_of
-from supvisors.cli.setup.interpreter_search import Interpreter
+from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter
 from supvisors.client.supervisord import Server, server_of
 from supvisors.config.classic import ClassicContext
 from supvisors.domain.model import namespec, process_index
+from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config_hook import (
     HTTP_SECTION,
     PROGRAM_SECTION,
@@ -44,8 +43,9 @@ from supvisors.plugin.config_hook import (
     temporary_directory,
     working_directory,
 )
-from supvisors.runtime import pid_table_files
-from supvisors.runtime.instance import Instance, configured
+from supvisors.supervision import pid_table_files
+from supvisors.supervision.instance import Instance, configured
+from supvisors.text.expansion import expand, strict_expansion
 
 _INCLUDED = re.compile(r'Included extra file "(.*)" during parsing', re.DOTALL)
 _HTTP_SERVERS = ("inet_http_server", "unix_http_server")
@@ -128,6 +128,11 @@ class ParsedConf:
         """The values that distinguish this supervisord from others on the same machine."""
         is_fixed = self.collected.has_fixed_addresses
         return configured(self.file, self.pidfile, self.servers, has_fixed_addresses=is_fixed)
+
+    def interpreter(self) -> Interpreter:
+        """Return the Python that runs this supervisord, or raise `UnknownInterpreterError`."""
+        sockets = [server["file"] for server in self.servers if "file" in server]
+        return self.daemon or find_interpreter(self.file, self.pidfile, sockets)
 
     def client(self) -> Server:
         """Return the URL and credentials that commands use, or raise `CommandError`."""

@@ -14,10 +14,10 @@ import re
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from supvisors.base.expansion import ExpansionError, expand, without_environment
 from supvisors.cli.setup.supervisor_conf import ParsedConf, SupervisorError
 from supvisors.config import ConfigProblem, locate_in_files
 from supvisors.plugin.config_hook import FACTORY
+from supvisors.text.expansion import ExpansionError, expand, without_environment
 
 FACTORY_OPTION: Final = "supervisor.rpcinterface_factory"
 CTL_OPTION: Final = "supervisor.ctl_factory"

@@ -11,13 +11,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from supvisors.base.installation import extra_hint
 from supvisors.cli.errors import print_notice
 from supvisors.cli.setup.conf_option import Web
 from supvisors.cli.setup.ports import bind_error
 from supvisors.client.errors import CommandError
 from supvisors.config import BUS_PORT_OFFSETS, OPTIONS, Settings
-from supvisors.system.host_facts import own_names
+from supvisors.daemon.host_facts import own_names
+from supvisors.files.installation import extra_hint
 from supvisors.web.startup import missing_libraries
 
 DEFAULT_PORT: Final = 65080

@@ -8,7 +8,7 @@ from typing import Final
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
-from supvisors.base.plain_text import printable_lines
+from supvisors.text.plain_text import printable_lines
 
 GOOD: Final = "green"
 BUSY: Final = "yellow"

@@ -12,8 +12,8 @@ import os
 import sys
 from typing import Any, Final
 
-from supvisors.base.plain_text import printable_lines
 from supvisors.client.errors import CommandError
+from supvisors.text.plain_text import printable_lines
 
 _STDOUT: Final = 1
 _STDERR: Final = 2

@@ -9,7 +9,6 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.base.plain_text import printable
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.domain.model import (
     AddressStatus,
@@ -24,6 +23,7 @@ from supvisors.domain.model import (
     SupvisorsStatus,
     namespec,
 )
+from supvisors.text.plain_text import printable
 from supvisors.wire import HEADERS, WireError, decode, header_of
 
 _HEADER_WIDTH: Final = max(map(len, HEADERS))

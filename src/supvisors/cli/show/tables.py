@@ -14,8 +14,8 @@ from rich.console import Console, RenderableType
 from rich.segment import Segment, Segments
 from rich.text import Text
 
-from supvisors.base.plain_text import printable
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES, EventConsole
+from supvisors.text.plain_text import printable
 
 if TYPE_CHECKING:
     from supvisors.api.results import CopyBody, StateBody

@@ -13,8 +13,8 @@ from typing import Final
 
 from rich.cells import cell_len, chop_cells, set_cell_size
 
-from supvisors.base.plain_text import printable
 from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
+from supvisors.text.plain_text import printable
 
 #: A text and its Rich style.
 Span = tuple[str, str]

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core import rejections
-from supvisors.core.orchestration import explain
-from supvisors.core.orchestration.incremental import ORDERED_SLOTS_MAX, class_of
+from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
+from supvisors.core.explain import texts
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
@@ -120,14 +120,14 @@ def _why_skipped(request: Request, slot: Slot) -> str:
     """Return why a request will skip a program that it covers, or '' if it will not."""
     if request.action == "drain":
         is_there = any(run.address in request.names for run in slot.live_runs)
-        return explain.left_running(slot, is_drain=True) if is_there else ""
+        return texts.left_running(slot, is_drain=True) if is_there else ""
     if slot.namespec not in request.names and slot.namespec.partition(":")[0] not in request.names:
         return ""
     if slot.desired.is_surplus:
         return ""
     is_restart = request.action in ("restart_application", "restart_process", "rolling_restart")
     if slot.live_runs:
-        return explain.left_running(slot, is_drain=False) if is_restart else ""
+        return texts.left_running(slot, is_drain=False) if is_restart else ""
     is_needed = slot.rule.required and request.action in (
         "start_application",
         "restart_application",
@@ -323,8 +323,8 @@ class _Simulation:
             status = outcome.status
             has_failed = status.state in FAILURES or status.reason in _OBSTACLES
             if is_affected(status) and (has_failed or status.state in IN_PROGRESS):
-                text = f"{outcome.slot.namespec}: {explain.explain(self._cluster, outcome)}"
-                text = with_details(text, explain.status_details(outcome))
+                text = f"{outcome.slot.namespec}: {texts.explain(self._cluster, outcome)}"
+                text = with_details(text, texts.status_details(outcome))
                 if status.reason is Reason.HOST_LOST:
                     notes.append(text)
                 else:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, Literal
 
-from supvisors.core.orchestration import explain
+from supvisors.core.explain import texts
 from supvisors.core.outbox import Outbox
 from supvisors.core.protocol.records import Cause, CauseKind, Key
 from supvisors.core.reconciler.model import (
@@ -94,7 +94,7 @@ class Plans:
         name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
         if status.reason in RETRIES and slot.key not in self._retried:
             self._retried.add(slot.key)
-            facts = ("process", name), ("why", explain.last_failure(outcome))
+            facts = ("process", name), ("why", texts.last_failure(outcome))
             self._outbox.note("a program keeps failing", *facts, level="warn", code="retries_began")
         elif slot.key in self._retried and status.state not in (*UNSETTLED, *FAILURES):
             self._retried.remove(slot.key)
@@ -131,7 +131,7 @@ class Plans:
             self._note(
                 "a plan was overridden",
                 plan,
-                explain.describe(plan.overridden_by),
+                texts.describe(plan.overridden_by),
                 code="plan_overridden",
             )
         elif plan.failure:
@@ -143,7 +143,7 @@ class Plans:
         facts = (
             ("who", plan.who),
             ("verb", plan.action),
-            *explain.log_facts(plan.cause, plan.application),
+            *texts.log_facts(plan.cause, plan.application),
             ("text", text),
         )
         self._outbox.note(reason, *facts, level="debug", code=code)
@@ -171,7 +171,7 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
         or (status.state is State.READY and status.reason is Reason.REQUIREMENT)
         or (status.reason is Reason.HALTED and status.cause != plan.cause)
     ):
-        plan.failure = f"{outcome.slot.namespec}: {explain.explain(cluster, outcome)}"
+        plan.failure = f"{outcome.slot.namespec}: {texts.explain(cluster, outcome)}"
 
 
 def _action_of(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
@@ -192,7 +192,7 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
         plan.application,
         tuple(sorted(waiting.keys() - active, key=lambda name: (waiting[name], name))),
         tuple(sorted(active)),
-        "; ".join([explain.describe(plan.cause, plan.application), *waits]),
+        "; ".join([texts.describe(plan.cause, plan.application), *waits]),
         cause.kind.value,
         cause.address,
         waits,
@@ -207,7 +207,7 @@ def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
         name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
         if status.reason is Reason.REQUIREMENT:
             yield f"{name} requires {status.subject}, which {describe_entry(status.subject)}"
-        elif status.state is State.STARTING and (check := explain.awaited_check(slot)):
+        elif status.state is State.STARTING and (check := texts.awaited_check(slot)):
             yield f"{name} waits for {check}"
 
 

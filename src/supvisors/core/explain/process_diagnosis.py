@@ -12,12 +12,11 @@ from functools import cache
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.explain import remedies
+from supvisors.core.control_loop.slots import application_of
+from supvisors.core.explain import remedies, texts
 from supvisors.core.explain.diagnosis import dead_supervisord, format_duration
 from supvisors.core.explain.progress import is_left_out, is_missing_replica
 from supvisors.core.findings import Action, Finding, ProblemCause, action
-from supvisors.core.orchestration import explain
-from supvisors.core.orchestration.slots import application_of
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     FAILURES,
@@ -314,7 +313,7 @@ class ProcessDiagnosis:
             warning = _keeps_failing(retried[0].slot)
         elif found := self._down(cluster, process, outcomes, held, _has_failure(application)):
             reason = found[0]
-            why = with_details(reason, explain.status_details(outcomes[0]) if outcomes else "")
+            why = with_details(reason, texts.status_details(outcomes[0]) if outcomes else "")
             warning = Notice("process_down", f"{name} is {self._state(process)}: {why}", found[1])
         elif is_running and held is None and any(map(self._has_quit, outcomes)):
             reason = _QUIT
@@ -445,7 +444,7 @@ class ProcessDiagnosis:
                 warning = Notice(
                     "crash_loop",
                     f"{name} is in a crash loop on {address.name}: {ended}",
-                    explain.see_errors(info, address.name),
+                    texts.see_errors(info, address.name),
                     address.name,
                 )
                 reason = f"it keeps crashing ({ended}). Its log may show why"
@@ -587,7 +586,7 @@ class ProcessDiagnosis:
             state = outcome.status.state
             reason = outcome.status.reason
             if reason is Reason.CRASHED and info.state is not ProcessState.STOPPED:
-                policy = explain.failure_policy(process.rule, reason)
+                policy = texts.failure_policy(process.rule, reason)
                 return f"{reported}. Not restarted {policy}", fix
             is_in_sequence = process.rule.start_sequence > 0
             if (
@@ -681,7 +680,7 @@ def _keeps_failing(slot: Slot) -> Notice:
     """Return a warning that is the same during and between all attempts, so that it lasts."""
     name = slot.namespec
     where = f" on {slot.replica}" if slot.replica else ""
-    error = explain.last_error(slot)
+    error = texts.last_error(slot)
     return Notice(
         "keeps_failing",
         f"{name} keeps failing{where}, and the cluster keeps trying to start it{error}",
@@ -706,10 +705,10 @@ def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
     slot = outcome.slot
     run = slot.run
     name = slot.namespec
-    if run and (shared := explain.shared_machine(cluster, slot)):
+    if run and (shared := texts.shared_machine(cluster, slot)):
         fix = f"run 'supvisors restart {name}' to move it to a free machine"
         yield Finding(Notice("not_apart", f"{name} {shared}", fix, run.address, f"process:{name}"))
-    if run and run.is_active and not explain.is_allowed(cluster, slot, run.address):
+    if run and run.is_active and not texts.is_allowed(cluster, slot, run.address):
         fix = f"stop {name} --address {run.address}" if slot.replica else f"restart {name}"
         yield Finding(
             Notice(
@@ -768,7 +767,7 @@ def _failed_checks(
             continue
         state = f"{process.infos[address].state.name} ({health.state.name.lower()})"
         reason = f": {health.reason}" if health.reason else ""
-        fix = explain.see_errors(process.infos[address], address.name)
+        fix = texts.see_errors(process.infos[address], address.name)
         check = (
             process.rule.readiness if health.state is HealthState.LATE else process.rule.liveness
         )

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from enum import IntEnum, auto
 from typing import Final
 
-from supvisors.core.orchestration import explain
+from supvisors.core.explain import texts
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     BEING_STOPPED,
@@ -178,8 +178,8 @@ class ProgressTracker:
                 self._processes.override(name, "")
             return
         first = fatal[min(fatal)]
-        why = explain.explain(cluster, first)
-        self._processes.override(name, why, explain.failure_code(first))
+        why = texts.explain(cluster, first)
+        self._processes.override(name, why, texts.failure_code(first))
         is_new = name not in self._fatal
         self._fatal.add(name)
         if is_new and first.status.reason not in RETRIES:  # those are logged once, by `Plans`

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from supvisors.core.explain import texts
 from supvisors.core.findings import Action, action
-from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, Slot, State
 from supvisors.core.reconciler.placement import obstacle
 from supvisors.core.state.process import Process
@@ -96,7 +96,7 @@ def for_outage(
         for host in slot.candidates
         if cluster.host(host).drain is not None and cluster.host(host).accepts_starts
     ]
-    return undrain, explain.no_host(cluster, idle[0]) if idle else ""
+    return undrain, texts.no_host(cluster, idle[0]) if idle else ""
 
 
 def _undrain(host: str) -> Action:

@@ -7,12 +7,12 @@ from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.explain import texts
 from supvisors.core.explain.plans import Plans
 from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
 from supvisors.core.explain.progress import ProgressTracker
-from supvisors.core.orchestration import explain
-from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.protocol.records import (
     APPLICATION_STARTS,
     Cause,
@@ -76,7 +76,7 @@ class Views:
         shared: Shared,
         desired: DesiredStates,
         slots: Slots,
-        reconciler: Reconciler,
+        control_loop: ControlLoop,
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
@@ -84,7 +84,7 @@ class Views:
         self._clock = shared.clock
         self._desired = desired
         self._slots = slots
-        self._reconciler = reconciler
+        self._control_loop = control_loop
         self._progress = ProgressTracker(shared)
         self._plans = Plans(shared.outbox)
         self.diagnosis = ProcessDiagnosis(shared, self)
@@ -109,11 +109,11 @@ class Views:
         # The start of a single program gives the failed ones no new prospect.
         starting = {application_of(each.slot.namespec) for each in starts if self._is_ordered(each)}
         stalled = sorted(key for name in starting for key in self._stalled.pop(name, ()))
-        for outcome in (*changed, *filter(None, map(self._reconciler.get, stalled))):
+        for outcome in (*changed, *filter(None, map(self._control_loop.get, stalled))):
             slot = outcome.slot
             self._irregular.discard(slot.key)
             self._early.discard(slot.key)
-            if self._reconciler.get(slot.key) is None:
+            if self._control_loop.get(slot.key) is None:
                 self._progress.forget(slot.namespec, slot.replica)
                 self._plans.forget(slot.key)
                 self._unplanned.pop(slot.key, None)
@@ -162,7 +162,7 @@ class Views:
             return outcome
         is_in_sequence = any(
             self._is_ordered(other) or other.status.cause == status.cause
-            for other in self._reconciler.samples(application_of(outcome.slot.namespec))
+            for other in self._control_loop.samples(application_of(outcome.slot.namespec))
             if other.own_status.state in IN_PROGRESS
             and other.slot.start_order < outcome.slot.start_order
         )
@@ -213,7 +213,7 @@ class Views:
         if is_tick:
             self._progress.tick()
         if is_tick and self._early:  # their hosts may have stopped reporting
-            self.update(list(filter(None, map(self._reconciler.get, sorted(self._early)))))
+            self.update(list(filter(None, map(self._control_loop.get, sorted(self._early)))))
         self._publish()
 
     def _publish(self) -> None:
@@ -246,7 +246,7 @@ class Views:
 
         A new agent times each pause again, so the process may have been FATAL for a long time.
         """
-        for outcome in filter(None, map(self._reconciler.get, self._irregular)):
+        for outcome in filter(None, map(self._control_loop.get, self._irregular)):
             status = outcome.own_status
             if status.state is State.WAITING and status.deadline_s is not None:
                 process = self._processes.find(outcome.slot.namespec)
@@ -260,23 +260,23 @@ class Views:
         Args:
             stale: the states for which to find out again which other program holds a slot up.
         """
-        outcomes = list(self._reconciler.of_program(namespec).values())
+        outcomes = list(self._control_loop.of_program(namespec).values())
         if any(each.status.state in stale for each in outcomes):
-            outcomes = self._reconciler.describe(namespec)
+            outcomes = self._control_loop.describe(namespec)
         return sorted(outcomes, key=lambda each: each.slot.replica)
 
     def split_applications(self) -> Iterator[tuple[str, list[str]]]:
         """Yield each colocated application that runs in several places, with its home first."""
-        for name in self._reconciler.applications:
+        for name in self._control_loop.applications:
             if self._slots.application_rule(name).is_colocated:
-                slots = [outcome.slot for outcome in self._reconciler.of_application(name)]
-                application = self._reconciler.application(name, ())
+                slots = [outcome.slot for outcome in self._control_loop.of_application(name)]
+                application = self._control_loop.application(name, ())
                 if len(places := Unit(self.cluster(), application, slots).occupied()) > 1:
                     yield name, places
 
     def plans(self) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, by ID."""
-        describe_entry = self._reconciler.requirements.describe
+        describe_entry = self._control_loop.requirements.describe
         return self._plans.statuses(describe_entry) if self.is_current else ()
 
     def irregular(self) -> set[Process]:
@@ -316,11 +316,11 @@ class Views:
         desired = self._desired.of_slot(name)
         if not process.managed and not desired.is_disabled:
             return None
-        return _intent_of(name, desired, self._reconciler.get(slot_key(name)))
+        return _intent_of(name, desired, self._control_loop.get(slot_key(name)))
 
     def _intents_of(self, name: str) -> list[Intent]:
         """Return the operator's command that applies to a program, and any replica exceptions."""
-        outcomes = self._reconciler.of_program(name)
+        outcomes = self._control_loop.of_program(name)
         program = _intent_of(name, self._desired.of_slot(name), outcomes.get(""))
         found = [program] if program is not None else []
         replicas = set(self._desired.replicas(name))
@@ -346,15 +346,15 @@ class Views:
         places = []
         for address in self._addresses:
             key = self._slots.key_at(namespec, address.name)
-            outcome = self._reconciler.get(key)
+            outcome = self._control_loop.get(key)
             slot = outcome.slot if outcome else self._slots.slot(key)
-            failed_hosts = explain.failed_hosts_of(outcome) if outcome else ()
+            failed_hosts = texts.failed_hosts_of(outcome) if outcome else ()
             is_foreign = outcome is not None and _local_host(outcome) not in ("", address.name)
             if is_foreign and not slot.home:
                 slot = replace(slot, home=None)  # LOCAL may be the only reason that it has no home
             why = _why_not(cluster, slot, process, address, failed_hosts)
             if not why and is_foreign and outcome is not None:
-                why = f"is not the host that {explain.local_rule(outcome.status.cause)} allows"
+                why = f"is not the host that {texts.local_rule(outcome.status.cause)} allows"
             places.append((address.name, why))
         newest = process.newest_info
         return ProcessExplanation(
@@ -387,11 +387,11 @@ class Views:
         A program with replicas is represented by the one that most needs attention. The status is
         None for a program that is not managed and for which no start was requested.
         """
-        outcomes = list(self._reconciler.of_application(name))
+        outcomes = list(self._control_loop.of_application(name))
         held = {o.slot.namespec for o in outcomes if o.status.state in _HELD_BY_OTHERS}
         if held:
             outcomes = [each for each in outcomes if each.slot.namespec not in held]
-            outcomes += self._reconciler.describe(*sorted(held))
+            outcomes += self._control_loop.describe(*sorted(held))
         worst = {each.slot.namespec: each for each in sorted(outcomes, key=_urgency)}
         cluster = self.cluster()
         names = (each.namespec for each in self._processes.members(name) if each.status is not None)
@@ -408,12 +408,12 @@ class Views:
             return SlotStatus(replica, State.WAITING, "no_master", *_NO_MASTER)
         blocker = ""
         if status.reason is Reason.REQUIREMENT:
-            blocker = self._reconciler.requirements.describe(status.subject)
+            blocker = self._control_loop.requirements.describe(status.subject)
         elif status.state is State.BLOCKED:
             blocker = self._blocker(status.subject)
-        text = explain.explain(cluster, outcome, blocker)
-        hint = explain.hint(cluster, outcome, self._processes.info_at)
-        details = explain.status_details(outcome, self._processes.find(status.subject))
+        text = texts.explain(cluster, outcome, blocker)
+        hint = texts.hint(cluster, outcome, self._processes.info_at)
+        details = texts.status_details(outcome, self._processes.find(status.subject))
         reason = status.reason.value
         return SlotStatus(replica, status.state, reason, text, hint, status.subject, details)
 
@@ -437,12 +437,12 @@ def _may_be_misplaced(slot: Slot) -> bool:
 def _why_not(
     cluster: Cluster, slot: Slot, process: Process, address: Address, failed_hosts: Sequence[str]
 ) -> str:
-    if explain.is_allowed(cluster, slot, address.name):
+    if texts.is_allowed(cluster, slot, address.name):
         if address.state is not AddressState.RUNNING:
             return f"is {address.state.name}"
         if process.is_alive_at(address) and cluster.host(address.name).drain is None:
             return "already runs it"
-    return explain.why_not(cluster, slot, address.name, failed_hosts)
+    return texts.why_not(cluster, slot, address.name, failed_hosts)
 
 
 def _urgency(outcome: Outcome) -> tuple[bool, bool, bool, str]:
@@ -473,7 +473,7 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
     if desired.is_stopped:
         return _intent(desired.stop, name, "stopped")
     if outcome is not None and _is_stopped_locally(outcome) and (run := outcome.slot.run):
-        why = explain.describe(outcome.own_status.cause)
+        why = texts.describe(outcome.own_status.cause)
         return Intent("process", name, "stopped", run.ended_at, run.address, why)
     if desired.start.kind in (CauseKind.NONE, CauseKind.RULES):
         return None
@@ -483,4 +483,4 @@ def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Int
 def _intent(cause: Cause, name: str, wanted: IntentState) -> Intent:
     by = cause.accepted_by or cause.address
     kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
-    return Intent(kind, name, wanted, cause.timestamp, by, explain.describe(cause))
+    return Intent(kind, name, wanted, cause.timestamp, by, texts.describe(cause))

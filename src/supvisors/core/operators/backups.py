@@ -16,9 +16,9 @@ from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.enrolment import shares_ports
-from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.requests import RequestRejectedError
-from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.operators.requests import RequestRejectedError
 from supvisors.core.protocol.messages import Backup, Fence, RosterEntry
 from supvisors.core.protocol.records import (
     NO_CAUSE,
@@ -86,7 +86,7 @@ class Backups:
         desired: DesiredStates,
         rules: ActiveRules,
         slots: Slots,
-        reconciler: Reconciler,
+        control_loop: ControlLoop,
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
@@ -97,7 +97,7 @@ class Backups:
         self._desired = desired
         self._rules = rules
         self._slots = slots
-        self._reconciler = reconciler
+        self._control_loop = control_loop
 
     def _cluster_id(self) -> int:
         """Return the cluster's ID; raise an error if this host lacks the master's latest state."""
@@ -116,8 +116,8 @@ class Backups:
         """Return a backup of the cluster; raises `RequestRejectedError`."""
         cluster_id = self._cluster_id()
         coordinator = self._coordinator
-        names = self._reconciler.applications
-        outcomes = [each for name in names for each in self._reconciler.of_application(name)]
+        names = self._control_loop.applications
+        outcomes = [each for name in names for each in self._control_loop.of_application(name)]
         unrepeatable = {
             scope
             for outcome in outcomes
@@ -199,7 +199,7 @@ class Backups:
         for each in (*written, *plan.assignments):
             self._table.write(each)
         for assignment in plan.assignments:
-            self._reconciler.mark(assignment.key)
+            self._control_loop.mark(assignment.key)
         return written
 
     def plan(self, backup: Backup) -> RestorePlan:

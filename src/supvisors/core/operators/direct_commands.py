@@ -12,9 +12,9 @@ from functools import partial
 
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import PeerCalls
+from supvisors.core.explain import texts
+from supvisors.core.explain.texts import process_cause
 from supvisors.core.operators.waiting import LIMIT_S
-from supvisors.core.orchestration import explain
-from supvisors.core.orchestration.explain import process_cause
 from supvisors.core.protocol.messages import CallResult, RpcAction
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
@@ -149,16 +149,16 @@ class DirectCommands:
             return ""
         rule = self._processes.program_rule(part.namespec)
         info = self._processes.info_at(part.namespec, part.address.name)
-        hint = f". Hint: {explain.see_errors(info, part.address.name)}" if info is not None else ""
+        hint = f". Hint: {texts.see_errors(info, part.address.name)}" if info is not None else ""
         if run.health in FAILED_HEALTH:
             return (
-                f"{part.namespec} is not ready: {explain.missed_readiness(rule, run)}. It keeps "
+                f"{part.namespec} is not ready: {texts.missed_readiness(rule, run)}. It keeps "
                 f"running{hint}"
             )
         if run.is_alive:
             return None
         if run.awaits_readiness:
-            return f"{part.namespec} ended before {explain.readiness_check(rule)} had passed{hint}"
+            return f"{part.namespec} ended before {texts.readiness_check(rule)} had passed{hint}"
         return f"{part.namespec} is {'FATAL' if run.phase is Phase.START_FAILED else 'STOPPED'}"
 
     def _stop_result(self, command: _Command, part: _Target) -> str | None:

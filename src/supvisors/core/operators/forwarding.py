@@ -16,17 +16,17 @@ from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
+from supvisors.core.explain.texts import process_cause
 from supvisors.core.operators.direct_commands import DirectCommands
-from supvisors.core.operators.role_changes import RoleChanges
-from supvisors.core.operators.waiting import WaitingRequests
-from supvisors.core.orchestration.explain import process_cause
-from supvisors.core.orchestration.requests import (
+from supvisors.core.operators.requests import (
     MASTERLESS,
     MasterNotReadyError,
     RequestRejectedError,
     Requests,
     cause_of,
 )
+from supvisors.core.operators.role_changes import RoleChanges
+from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.protocol.messages import Call, CallResult, Request
 from supvisors.core.protocol.outputs import CompleteRequest, RunLocal

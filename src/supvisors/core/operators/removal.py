@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.orchestration.hosts import Hosts
-from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.requests import MasterNotReadyError, RequestRejectedError
+from supvisors.core.control_loop.hosts import Hosts
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.operators.requests import MasterNotReadyError, RequestRejectedError
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import Assignment
 from supvisors.core.reconciler.model import HostState
@@ -47,7 +47,7 @@ class HostRemovals:
     """Previews and executes the removal of hosts."""
 
     def __init__(
-        self, shared: Shared, coordinator: Coordinator, hosts: Hosts, reconciler: Reconciler
+        self, shared: Shared, coordinator: Coordinator, hosts: Hosts, control_loop: ControlLoop
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
@@ -55,7 +55,7 @@ class HostRemovals:
         self._outbox = shared.outbox
         self._coordinator = coordinator
         self._hosts = hosts
-        self._reconciler = reconciler
+        self._control_loop = control_loop
 
     def preview(self, names: Sequence[str]) -> list[RemovalPreview]:
         """Return for each host whether it can be removed, and which programs that affects.
@@ -115,7 +115,7 @@ class HostRemovals:
         running: _Programs = defaultdict(set)
         unconfirmed: _Programs = defaultdict(set)
         for record in self._coordinator.table:
-            if not isinstance(record, Assignment) or self._reconciler.get(record.key) is None:
+            if not isinstance(record, Assignment) or self._control_loop.get(record.key) is None:
                 continue
             if not self._processes.rules.is_managed(record.namespec.partition(":")[0]):
                 continue

@@ -13,9 +13,9 @@ from typing import Final
 from supvisors.core import rejections
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.orchestration import explain
-from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.explain import texts
 from supvisors.core.protocol.inputs import RequestId
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import CompleteRequest
@@ -69,7 +69,7 @@ class WaitingRequests:
         coordinator: Coordinator,
         desired: DesiredStates,
         slots: Slots,
-        reconciler: Reconciler,
+        control_loop: ControlLoop,
     ) -> None:
         self._clock = shared.clock
         self._outbox = shared.outbox
@@ -79,14 +79,14 @@ class WaitingRequests:
         self._table = coordinator.table
         self._desired = desired
         self._slots = slots
-        self._reconciler = reconciler
+        self._control_loop = control_loop
         self._waits: list[_Wait] = []
 
     def applications_on(self, host: str) -> list[str]:
         """Return the applications that have a live run on a host, or wait for it to return."""
         outcomes = (
             each
-            for each in self._reconciler.of_host(host)
+            for each in self._control_loop.of_host(host)
             if _runs_on(each, host) or each.status.reason is Reason.HOST_SHUT_DOWN
         )
         names = {application_of(outcome.slot.namespec) for outcome in outcomes}
@@ -138,10 +138,10 @@ class WaitingRequests:
         return CompleteRequest(wait.request_id, "FAILED", text)
 
     def _result(self, wait: _Wait) -> CompleteRequest | None:
-        if not self._reconciler.is_up_to_date:
+        if not self._control_loop.is_up_to_date:
             return None
         while wait.unsettled:
-            outcome = self._reconciler.get(wait.unsettled[-1])
+            outcome = self._control_loop.get(wait.unsettled[-1])
             if outcome is not None and not self._has_settled(wait, outcome):
                 return None
             wait.unsettled.pop()
@@ -168,13 +168,13 @@ class WaitingRequests:
         request = wait.request
         if request.action == "drain":
             for name in wait.applications:
-                for outcome in self._reconciler.of_application(name):
+                for outcome in self._control_loop.of_application(name):
                     if _is_caused_by(wait, outcome) or _runs_on(outcome, request.names[0]):
                         yield outcome
         elif request.action in _OF_ALL_APPLICATIONS:
             yield from self._of_all_applications(is_stop=request.action in _STOPS)
         elif request.action in ("start_application", "restart_application", "stop_application"):
-            for outcome in self._reconciler.of_application(request.names[0]):
+            for outcome in self._control_loop.of_application(request.names[0]):
                 is_sequenced = outcome.slot.rule.start_sequence > 0
                 is_restarted = request.action in _RESTARTS and bool(outcome.slot.live_runs)
                 if (
@@ -190,9 +190,9 @@ class WaitingRequests:
                 yield from self._of_program(wait, name)
 
     def _of_all_applications(self, *, is_stop: bool) -> Iterator[Outcome]:
-        for name in filter(self._slots.is_managed, self._reconciler.applications):
+        for name in filter(self._slots.is_managed, self._control_loop.applications):
             sequence = self._slots.application_rule(name).start_sequence
-            for outcome in self._reconciler.of_application(name):
+            for outcome in self._control_loop.of_application(name):
                 if is_stop or (sequence > 0 and outcome.slot.rule.start_sequence > 0):
                     yield outcome
 
@@ -210,7 +210,7 @@ class WaitingRequests:
 
     def _of_program(self, wait: _Wait, name: str) -> Iterator[Outcome]:
         is_managed = self._slots.is_managed(application_of(name))
-        for replica, outcome in self._reconciler.of_program(name).items():
+        for replica, outcome in self._control_loop.of_program(name).items():
             desired = outcome.slot.desired
             if wait.request.action == "stop_process":
                 # On a fenced host, a stop leaves out the replicas that it cannot reach.
@@ -300,7 +300,7 @@ class WaitingRequests:
         hosts = ", ".join(run.address for run in slot.live_runs)
         if request.action in _STOPS or _is_left_out(request, outcome):
             return self._stop_problem(outcome, hosts)
-        left = explain.left_running(slot, is_drain=request.action == "drain")
+        left = texts.left_running(slot, is_drain=request.action == "drain")
         if left and request.action in (*_RESTARTS, "drain"):
             return left
         host = request.address or (slot.desired.move.address if request.action == "keep" else "")
@@ -314,13 +314,13 @@ class WaitingRequests:
         if status.state is State.OUTDATED and status.reason is Reason.HOST_UNREACHABLE:
             return f"{name} was not stopped, because {hosts} is unreachable; that follows later"
         is_dependent = status.reason is Reason.REQUIREMENT
-        entry = self._reconciler.requirements.describe(status.subject) if is_dependent else ""
-        text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome, entry)}"
+        entry = self._control_loop.requirements.describe(status.subject) if is_dependent else ""
+        text = f"{name}: {texts.explain(self._slots.cluster(may_act=False), outcome, entry)}"
         subject = self._processes.find(status.subject)
-        text = with_details(text, explain.status_details(outcome, subject))
+        text = with_details(text, texts.status_details(outcome, subject))
         # A blocked slot needs no hint, because the program that blocks it is listed too.
         has_hint = is_dependent or status.state in (State.FAILED, State.UNSCHEDULABLE)
-        hint = explain.hint(self._slots.cluster(may_act=False), outcome, self._processes.info_at)
+        hint = texts.hint(self._slots.cluster(may_act=False), outcome, self._processes.info_at)
         return f"{text}. Hint: {hint}" if has_hint else text
 
     def _is_surplus_replica(self, wait: _Wait, outcome: Outcome) -> bool:
@@ -328,7 +328,7 @@ class WaitingRequests:
         slot = outcome.slot
         is_absent = outcome.status.state is State.ABSENT and slot.replica != ""
         cluster = self._slots.cluster(may_act=False)
-        is_excluded = is_absent and not explain.is_allowed(cluster, slot, slot.replica)
+        is_excluded = is_absent and not texts.is_allowed(cluster, slot, slot.replica)
         return is_excluded and not wait.request.address
 
     def _elsewhere_problem(self, outcome: Outcome, host: str, hosts: str) -> str:
@@ -338,7 +338,7 @@ class WaitingRequests:
         if _runs_on(outcome, host):
             return f"{name} still runs on {hosts}. Hint: run 'supvisors why {name}' to see why"
         cluster = self._slots.cluster(may_act=False)
-        why = explain.why_not(cluster, slot, host, explain.failed_hosts_of(outcome))
+        why = texts.why_not(cluster, slot, host, texts.failed_hosts_of(outcome))
         because = f", because {host} {why}" if why else ""
         return (
             f"{name} runs on {hosts} instead of {host}{because}. Hint: run 'supvisors why {name}' "
@@ -350,10 +350,10 @@ class WaitingRequests:
         if not hosts:
             return ""
         if not _is_ending(outcome):
-            by = explain.describe(slot.desired.start)
+            by = texts.describe(slot.desired.start)
             return f"{slot.namespec} was not stopped, because a later command overrides this: {by}"
         cluster = self._slots.cluster(may_act=False)
-        if link := explain.broken_link(cluster, (run.address for run in slot.live_runs)):
+        if link := texts.broken_link(cluster, (run.address for run in slot.live_runs)):
             return f"{slot.namespec} has not stopped, because {link}. Hint: repair that link"
         if any(map(self._is_reachable, slot.live_runs)):
             return f"{slot.namespec} did not stop in time on {hosts}. Hint: check the process log"

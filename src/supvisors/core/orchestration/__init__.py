@@ -1,1 +1,1 @@
-"""Connects `reconcile()` to the cluster: builds its input, and carries out and shows its result."""
+"""Carries out the decisions of `reconcile()`. Read `orchestrator.py` first."""

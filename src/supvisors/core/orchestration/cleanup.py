@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.orchestration.slots import application_of
+from supvisors.core.control_loop.slots import application_of
 from supvisors.core.protocol.records import (
     Assignment,
     ClusterRecord,

@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.core.cluster.active_rules import ActiveRules
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
-from supvisors.core.orchestration.explain import process_cause
+from supvisors.core.explain.texts import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Cause

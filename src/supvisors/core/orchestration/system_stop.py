@@ -14,7 +14,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.orchestration.explain import log_facts, process_cause
+from supvisors.core.explain.texts import log_facts, process_cause
 from supvisors.core.protocol.messages import CallResult, ClusterStop, Vote
 from supvisors.core.protocol.records import RESTART_INTERVAL_S, Cause, ClusterRecord
 from supvisors.core.replication.table import Table

@@ -735,7 +735,7 @@ class EventHistory:
 MaintenanceAction = Literal["reread", "update", "progress", "versions", "check"]
 #: The actions of a `Call`. Supervisord starts and stops processes, restarts, shuts down and reads
 #: logs. The agent accepts requests as the master, merges desired state and measures its host. For
-#: `confirm` and `renew`, see `core/orchestration/host_leases.py`.
+#: `confirm` and `renew`, see `core/orchestration/permits.py`.
 RpcAction = Literal[
     "start",
     "stop",

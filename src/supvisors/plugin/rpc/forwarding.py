@@ -14,9 +14,9 @@ from typing import Any, Protocol
 from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
-from supvisors.base.plain_text import in_xml
 from supvisors.plugin.rpc.callers import caller_name
 from supvisors.plugin.rpc.responses import fault
+from supvisors.text.plain_text import in_xml
 
 #: The timeout for an ordinary call.
 CALL_TIMEOUT_S = 10.0

@@ -13,7 +13,7 @@ from typing import Any
 
 from supervisor.xmlrpc import DeferredXMLRPCResponse, RPCError, getFaultDescription
 
-from supvisors.base.plain_text import printable
+from supvisors.text.plain_text import printable
 
 
 def fault(code: int, text: object) -> RPCError:

@@ -25,8 +25,8 @@ from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
-from supvisors.runtime.pid_table import PidEntry, boot_ns, start_time
-from supvisors.runtime.run_tracker import RunTracker
+from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
+from supvisors.supervision.runs.tracker import RunTracker
 
 #: How long the previous agent, HTTP server or event listener has to exit before it is killed.
 TIED_TIMEOUT_S = 3.0

@@ -43,9 +43,9 @@ from supvisors.plugin.tap.process_hooks import (
     monotonic_ns,
 )
 from supvisors.plugin.wake import Wakeups
-from supvisors.runtime.process_group import ProcessGroup
-from supvisors.runtime.process_tree import ProcessTree, has_other_end
-from supvisors.runtime.run_tracker import Rejection, RunTracker
+from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.process_tree import ProcessTree, has_other_end
+from supvisors.supervision.runs.tracker import Rejection, RunTracker
 
 GROUP_POLL_S: Final = 0.02
 KILL_REPEAT_S: Final = 1.0

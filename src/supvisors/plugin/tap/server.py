@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, Protocol
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing, frame
-from supvisors.runtime import run_directory
+from supvisors.supervision import run_directory
 
 #: The number of bytes that are read, written or taken from the ring at a time.
 CHUNK_BYTES = 256 * 1024

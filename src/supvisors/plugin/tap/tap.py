@@ -13,7 +13,7 @@ from typing import Any
 from supervisor import events
 from supervisor.states import ProcessStates
 
-from supvisors.base.files import can_be_read_back
+from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.config_hook import index_of, section_of
 from supvisors.plugin.guard import Guard
@@ -29,7 +29,7 @@ from supvisors.plugin.tap.process_hooks import (
 from supvisors.plugin.tap.ring import RecordRing
 from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.wake import Wakeups
-from supvisors.runtime.run_json import report_to_json
+from supvisors.supervision.run_json import report_to_json
 
 Listener = Callable[[Any], None]
 

@@ -14,7 +14,7 @@ import zmq
 
 from supvisors.client.eventsocket import LOCALHOST, endpoint_of
 from supvisors.client.sync_socket import SyncSocket
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.wire import WireError
 from supvisors.wire.sync.outputs import Notification
 from supvisors.wire.sync.synchroniser import Synchroniser

@@ -18,8 +18,8 @@ import msgspec
 import zmq
 
 from supvisors.api.control_socket import UNAVAILABLE, ClusterSummary, SummaryUpdate, as_json
+from supvisors.daemon.log import Log
 from supvisors.domain.model import Body
-from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.agent_link import NO_AGENT
 from supvisors.web.feed.event_link import EventLink

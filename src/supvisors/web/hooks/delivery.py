@@ -18,8 +18,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
 from supvisors import __version__
-from supvisors.base.plain_text import printable
 from supvisors.config.hooks import HookSettings
+from supvisors.text.plain_text import printable
 from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
 

@@ -17,9 +17,9 @@ from typing import Final
 from supvisors.api.control_socket import ClusterSummary
 from supvisors.api.results import HookBody
 from supvisors.config.hooks import HOOK_OPTIONS
+from supvisors.daemon.log import Log
 from supvisors.domain.model import Body
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NO_ID, StreamMessage, Subject
 from supvisors.web.feed.reader import FeedReader, StreamClosedError

@@ -17,8 +17,8 @@ from urllib.parse import quote_plus, unquote_plus, urlencode
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.base.plain_text import printable
 from supvisors.config.hooks import FORM_TYPE, HookSettings
+from supvisors.text.plain_text import printable
 from supvisors.web.feed.messages import StreamMessage, Subject
 from supvisors.web.feed.selection import StreamFilter, now_ms
 

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from supvisors.config.hooks import HookSettings
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.hooks.damping import Repeats
 from supvisors.web.hooks.notification import Notification, summary_of
 from supvisors.web.hooks.rejection import DeliveryFailure

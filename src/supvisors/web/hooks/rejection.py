@@ -11,8 +11,8 @@ from email.utils import parsedate_to_datetime
 from typing import Final
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
-from supvisors.base.plain_text import printable
 from supvisors.config.hooks import HookSettings
+from supvisors.text.plain_text import printable
 
 REASON_LENGTH_MAX: Final = 200
 #: A wrong header or clock must not silence a hook for days.

@@ -15,10 +15,10 @@ from typing import Final
 import msgspec
 
 from supvisors.api.control_socket import as_json
-from supvisors.base.files import read_whole
+from supvisors.daemon.atomic_file import make_directory, write_file
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, unwritable
-from supvisors.system.atomic_file import make_directory, write_file
-from supvisors.system.log import Log
+from supvisors.files.reading import read_whole
 from supvisors.web.feed.messages import StreamId, parse_id
 from supvisors.web.hooks.queue import HookBacklog
 from supvisors.web.problems import HttpError

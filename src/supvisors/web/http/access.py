@@ -20,8 +20,8 @@ from starlette.requests import HTTPConnection
 
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
+from supvisors.daemon.log import Log
 from supvisors.storage.tokens import TokenStore, digest_of
-from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.http.origins import is_loopback
 from supvisors.web.problems import HttpError

@@ -22,7 +22,7 @@ from supvisors.api.control_socket import as_json
 from supvisors.api.roles import Role
 from supvisors.api.table import PREFIX
 from supvisors.config.http import HttpSettings
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.http.access import AccessControl, HttpCaller
 from supvisors.web.http.origins import check_host, check_origin
 from supvisors.web.problems import MEDIA_TYPE, HttpError

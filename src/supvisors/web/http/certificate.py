@@ -11,8 +11,8 @@ import ssl
 
 from supvisors.config import ConfigError
 from supvisors.config.http import HttpSettings
+from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.system.log import Log
 from supvisors.web.startup import ConfSection, load_tls
 
 

@@ -15,8 +15,8 @@ import msgspec
 from supvisors.api.control_socket import NOT_SAVED, UNAVAILABLE, ControlResponse
 from supvisors.api.results import OutcomeBody
 from supvisors.api.table import CommandSpec
+from supvisors.daemon.log import Log
 from supvisors.storage.tokens import digest_of
-from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.agent_link import CALL_TIMEOUT_S, WAIT_TIMEOUT_S, AgentLink
 from supvisors.web.http.access import AccessControl, ExpiringDict, HttpCaller

@@ -17,7 +17,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp
 
 from supvisors.api.control_socket import UNAVAILABLE, as_json
-from supvisors.base.files import read_whole
+from supvisors.files.reading import read_whole
 from supvisors.web.feed.feed import SILENCE_S, Feed
 from supvisors.web.http import bodies
 from supvisors.web.http.access import AccessControl

@@ -16,7 +16,7 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from supvisors.system.log import Log
+from supvisors.daemon.log import Log
 from supvisors.web.feed.messages import StreamMessage
 from supvisors.web.feed.reader import Batches, StreamClosedError
 from supvisors.web.feed.selection import Query, check_known, single

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import pytest
 
 from supvisors.api.roles import Role
-from supvisors.base.plain_text import printable
+from supvisors.text.plain_text import printable
 from tests.support.cli.harness import run
 from tests.support.live.harness import wait_for
 from tests.support.web.harness import Host, until

@@ -13,6 +13,7 @@ from supvisors.agent.relay.messages import Follow, RunCommand
 from supvisors.api.control_socket import as_json
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.protocol.outputs import Publish
+from supvisors.daemon.clock import wall_clock_ms
 from supvisors.domain.model import (
     AddressState,
     AddressStatus,
@@ -20,7 +21,6 @@ from supvisors.domain.model import (
     ProcessState,
 )
 from supvisors.journal import PageRead
-from supvisors.system.clock import wall_clock_ms
 from tests.support.agent.relay import (
     TICK_S,
     RelayCluster,

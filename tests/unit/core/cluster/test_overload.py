@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.bus.session import BusSession
-from supvisors.core.orchestration.hosts import Hosts
+from supvisors.core.control_loop.hosts import Hosts
 from supvisors.core.protocol.inputs import HeartbeatReceived, NatsLink
 from supvisors.core.protocol.outputs import FetchStream, SendHeartbeat
 from supvisors.core.reconciler.model import HostState

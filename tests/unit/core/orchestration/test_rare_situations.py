@@ -30,7 +30,7 @@ from supvisors.domain.model import (
     StartingFailureStrategy,
 )
 from supvisors.domain.runs import BY_COMMAND
-from supvisors.runtime.run_tracker import Rejection
+from supvisors.supervision.runs.tracker import Rejection
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, S
@@ -53,7 +53,7 @@ def warns_about(cluster: ManagedCluster, name: str) -> bool:
 
 
 def reasons(core: Core, name: str) -> list[Reason]:
-    outcomes = core._orchestrator.reconciler.of_program(name)
+    outcomes = core._orchestrator.control_loop.of_program(name)
     return [each.status.reason for each in outcomes.values()]
 
 
@@ -243,11 +243,11 @@ def test_program_that_only_the_record_of_a_silent_host_lists_gets_that_candidate
     cluster.seconds(1)
     cluster.handle_input(cluster.peers["beta"].fetched())
     cluster.seconds(30)
-    reconciler = cluster.core._orchestrator.reconciler
-    assert not reconciler.of_program("shop:web")[""].slot.candidates
+    control_loop = cluster.core._orchestrator.control_loop
+    assert not control_loop.of_program("shop:web")[""].slot.candidates
     lost = HostLost("gamma", "1", 100, 10**19, (ProcessInfo("shop", "web", S.STOPPED),))
     cluster.handle_input(cluster.peers["beta"].fetched(silent=(lost,)))
-    assert "gamma" in reconciler.of_program("shop:web")[""].slot.candidates
+    assert "gamma" in control_loop.of_program("shop:web")[""].slot.candidates
 
 
 def test_report_of_a_removed_program_is_read_when_its_host_begins_to_report() -> None:
@@ -264,8 +264,8 @@ def test_report_of_a_removed_program_is_read_when_its_host_begins_to_report() ->
     gamma.heartbeat = replace(gamma.heartbeat, vote=None)
     cluster.reconnect("gamma")
     cluster.seconds(1)
-    reconciler = cluster.core._orchestrator.reconciler
-    assert reconciler.of_program("shop:web")[""].slot.run is None
+    control_loop = cluster.core._orchestrator.control_loop
+    assert control_loop.of_program("shop:web")[""].slot.run is None
     gamma.heartbeat = replace(gamma.heartbeat, vote=cluster.peers["beta"].heartbeat.vote)
     cluster.seconds(2)
-    assert reconciler.of_program("shop:web")[""].slot.run is not None
+    assert control_loop.of_program("shop:web")[""].slot.run is not None

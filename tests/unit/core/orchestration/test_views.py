@@ -111,7 +111,7 @@ def calls_to_publish_one_outcome(programs: int) -> int:
         ranks(db=1, **{f"p{number}": 2 for number in range(programs)}), peers=()
     )
     orchestrator = cluster.core._orchestrator
-    (outcome,) = orchestrator.reconciler.of_program(DB).values()
+    (outcome,) = orchestrator.control_loop.of_program(DB).values()
     profile = cProfile.Profile()
     profile.runcall(orchestrator.views.update, [outcome])
     return sum(entry.callcount for entry in profile.getstats())

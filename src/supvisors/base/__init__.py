@@ -1,1 +1,0 @@
-"""Helpers for files, paths and text, which need only the standard library."""

@@ -1,0 +1,613 @@
+"""Decides and executes starts and stops, by running `reconcile()` after every change.
+
+Every agent except a member keeps the outcomes up to date, because it shows them. Only the master
+writes them to the table and sends their commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from supvisors.core import rejections
+from supvisors.core.cluster.active_rules import ActiveRules
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.cluster.peer_rpc import ignore_result
+from supvisors.core.cluster.system_state import ENDING, StateTrigger
+from supvisors.core.control_loop.hosts import Hosts
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.explain.views import Views
+from supvisors.core.operators.backups import HOSTS_ONLY, Backups
+from supvisors.core.operators.forwarding import RequestForwarder
+from supvisors.core.operators.removal import HostRemovals
+from supvisors.core.operators.requests import (
+    MASTERLESS,
+    MasterNotReadyError,
+    RequestRejectedError,
+    Requests,
+    cause_of,
+)
+from supvisors.core.operators.waiting import WaitingRequests
+from supvisors.core.orchestration.cleanup import Cleanup
+from supvisors.core.orchestration.desired_exchange import DesiredExchange
+from supvisors.core.orchestration.instructions import HostInstructions
+from supvisors.core.orchestration.permits import HostLeases
+from supvisors.core.orchestration.sender import CommandSender
+from supvisors.core.orchestration.system_stop import SystemStop, ending_after
+from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_record
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
+from supvisors.core.protocol.messages import Call, ClusterStop, Request, Vote
+from supvisors.core.protocol.records import (
+    ClusterRecord,
+    DesiredState,
+    Key,
+    RulesRecord,
+    is_pattern_scope,
+    slot_key,
+)
+from supvisors.core.reconciler.model import Application, Cluster
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
+from supvisors.core.state.history import remember
+from supvisors.core.state.process import Process
+from supvisors.domain.model import (
+    ConciliationStrategy,
+    ExtraArgs,
+    ProcessInfo,
+    StartingStrategy,
+    SupvisorsState,
+)
+from supvisors.domain.runs import BY_SHUTDOWN
+
+_ORDERED_STOPS: Final = ("stop_application", "stop_all_applications")
+_STOP_TRIGGERS: Final = {
+    "restart": StateTrigger.RESTART_ORDERED,
+    "shutdown": StateTrigger.SHUTDOWN_ORDERED,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """The options of `[supvisors]` by which processes are started and conflicts are resolved.
+
+    Attributes:
+        conciliation: None if the option is not set.
+        extra_args: the hosts that may add arguments to programs whose rules do not specify this.
+    """
+
+    starting: StartingStrategy = StartingStrategy.CONFIG
+    conciliation: ConciliationStrategy | None = None
+    extra_args: ExtraArgs = ExtraArgs.ALL
+
+
+class Orchestrator:
+    """Owns and drives the components of the core that start and stop processes.
+
+    Args:
+        probe_secret: the secret with which the local supervisord answers liveness probes, or '' if
+            it answers none.
+
+    Attributes:
+        ending: the request to restart or shut down the cluster, or None. A follower copies it from
+            the master's heartbeat.
+    """
+
+    def __init__(
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        policy: Policy,
+        rules: ActiveRules,
+        probe_secret: str,
+        why_not_hosts: Callable[[int], str],
+    ) -> None:
+        self._why_not_hosts = why_not_hosts
+        self._shared = shared
+        self._coordinator = coordinator
+        self._table = coordinator.table
+        self._leadership = coordinator.leadership
+        self._is_member = coordinator.directors.is_member
+        self.rules = rules
+        self.desired = DesiredStates(shared, self._table, policy.extra_args)
+        self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
+        #: The applications that may have processes to which a count has yet to be applied.
+        self._to_scale: set[str] = set()
+        self._cleanup = Cleanup(shared, self._table, self.desired)
+        self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
+        self._leases = HostLeases(shared, coordinator, self._hosts)
+        hosts = self._hosts.by_name
+        self.slots = Slots(
+            shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
+        )
+        self._instructions = HostInstructions(
+            shared, coordinator, self.desired, rules, self.slots.is_allowed
+        )
+        self.control_loop = ControlLoop(shared, self._table, self._hosts, self.slots)
+        self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
+        self._sender = CommandSender(shared, coordinator, self.desired)
+        self.views = Views(shared, self.desired, self.slots, self.control_loop)
+        self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
+        self.backups = Backups(
+            shared,
+            coordinator,
+            desired=self.desired,
+            rules=rules,
+            slots=self.slots,
+            control_loop=self.control_loop,
+        )
+        self._forwarder = RequestForwarder(
+            shared,
+            coordinator,
+            desired=self.desired,
+            requests=self._requests,
+            waiting=WaitingRequests(
+                shared, coordinator, self.desired, self.slots, self.control_loop
+            ),
+            rules=rules,
+            execute=self._execute,
+        )
+        self._system_stop = SystemStop(shared, coordinator.calls, self._own_epoch)
+        self.ending: ClusterStop | None = None
+        self._epoch: Vote | None = None
+        self._led_epoch: Vote | None = None
+        #: Whether this agent, as the current master, knows enough about the hosts to act.
+        self._has_taken_over = False
+
+    @property
+    def has_work(self) -> bool:
+        """Whether a state change has not been evaluated yet, so that `advance` must run."""
+        return not self.control_loop.is_up_to_date or self._table.has_changes
+
+    @property
+    def due_s(self) -> float | None:
+        """The monotonic time at which `advance` must next be called, or None if never."""
+        if self.has_work:
+            return self._shared.clock.now
+        dues_s = (self.control_loop.due_s, self._sender.due_s)
+        return min((at_s for at_s in dues_s if at_s is not None), default=None)
+
+    @property
+    def lease_s(self) -> int:
+        """The shortest `self_fence` timeout of the local programs, or 0 if none has one.
+
+        A program with this timeout is stopped when its host loses contact with the master.
+        """
+        return self._instructions.lease_s
+
+    # --- operators and peers ---------------------------------------------------------------
+
+    def handle_request(self, request: DirectCommand | MasterRequest | RemoteQuery) -> None:
+        """Handle an operator's request that was issued on this host."""
+        match request:
+            case DirectCommand():
+                self._forwarder.start_here(request)
+            case MasterRequest():
+                self._reconcile()
+                self._forwarder.forward(request)
+            case RemoteQuery():
+                self._forwarder.query(request)
+
+    def serve(self, call: Call) -> None:
+        """Pass a peer's validated call to the component that handles its action."""
+        if not self._exchange.handle_call(call) and not self._leases.handle_call(call):
+            self._forwarder.serve(call)
+
+    def respond(self) -> None:
+        """Collect state changes, update the plugin, and answer the requests that have finished.
+
+        Called after every input.
+        """
+        self._collect_changes()
+        self._instructions.advance()
+        self._forwarder.respond()
+
+    def translate(self, request: Request) -> list[DesiredState]:
+        """Return the desired state that a request would write, without writing it.
+
+        Raises:
+            RequestRejectedError: the request cannot be carried out.
+        """
+        return self._requests.translate(request, self.desired.new_timestamp())
+
+    def snapshot(self, extra: Sequence[DesiredState] = ()) -> tuple[Cluster, list[Application]]:
+        """Return the cluster and all applications as the master passes them to `reconcile()`.
+
+        The desired state records in `extra` are treated as if they had been written.
+        """
+        hosts = dict(self.slots.hosts)
+        keys: dict[str, dict[Key, None]] = {
+            name: {outcome.slot.key: None for outcome in self.control_loop.of_application(name)}
+            for name in self.control_loop.applications
+        }
+        for record in extra:
+            key = slot_key(record.name, record.address)
+            if not record.name:
+                drain = record.stop if record.is_stopped else None
+                hosts[record.address] = replace(hosts[record.address], drain=drain)
+            elif record.address and self.slots.exists(key, extra):
+                keys.setdefault(application_of(record.name), {})[key] = None
+        timestamp = max([self.desired.timestamp, *(record.timestamp for record in extra)])
+        cluster = replace(self.slots.cluster(may_act=True), hosts=hosts, timestamp=timestamp)
+        return cluster, [
+            self.control_loop.application(name, sorted(keys[name]), extra) for name in sorted(keys)
+        ]
+
+    def _execute(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
+        """Carry out a request as the master, and return the records that it has written."""
+        self._reconcile()
+        self._check_can_execute(request)
+        self._check_rules_allow(request)
+        if request.is_large:
+            return self._store_document(request)
+        records = []
+        if request.action == "restart" or request.action == "shutdown":
+            self.ending = ClusterStop(
+                request.action, cause_of(request, self.desired.new_timestamp())
+            )
+        elif request.action == "remove_address":
+            self.removals.execute(request)
+        elif request.action == "add_address":
+            why_not = self._coordinator.director_changes.why_busy(request.names[0])
+            if why_not := why_not or self._coordinator.enrolment.handle_request(request):
+                raise RequestRejectedError("FAILED", why_not)
+        elif request.action in ("promote", "demote", "replace_address"):
+            self._change_host(request)
+        elif request.action == "conciliate":
+            self._conciliate(ConciliationStrategy(request.strategy))
+        else:
+            if request.action in _ORDERED_STOPS and self._table.problem:
+                # An ordered stop needs commits, but each host can stop its programs by itself.
+                groups = request.names or filter(
+                    self.slots.is_managed, self.control_loop.applications
+                )
+                members = self._shared.processes.members
+                names = tuple(process.namespec for group in groups for process in members(group))
+                request = replace(
+                    request, action="stop_process", names=names, is_for_all=not request.names
+                )
+            records = self.translate(request)
+            self.desired.write(records)
+        return records
+
+    def _store_document(self, request: Request) -> Sequence[DesiredState | RulesRecord]:
+        """Write the rules or the backup that a request carries to the table."""
+        if not self._table.is_writable:
+            raise MasterNotReadyError
+        if request.backup is not None:
+            if not is_plausible_backup(request.backup, self._shared.clock.wall_ns):
+                text = "the backup is dated too far in the future. Hint: check the master's clock"
+                raise RequestRejectedError("FAILED", text)
+            return self.backups.restore(
+                request.backup, is_hosts_only=request.argument == HOSTS_ONLY
+            )
+        rules = request.rules
+        assert rules is not None, "a large request has rules or a backup"
+        latest = self._table.get(rules.key)
+        previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
+        # Only rules that an earlier master has stored have a timestamp already.
+        timestamp = rules.timestamp or max(previous + 1, self.desired.new_timestamp())
+        record = replace(rules, timestamp=timestamp)
+        if timestamp > previous and is_plausible_table_record(record, self._shared.clock.wall_ns):
+            self._table.write(record)
+        return [record]
+
+    def _check_can_execute(self, request: Request) -> None:
+        if request.action in MASTERLESS:
+            return
+        state = self._coordinator.system_state.state
+        if state in ENDING or self.ending is not None:
+            text = "the cluster is shutting down or restarting and accepts no more commands"
+            raise RequestRejectedError("SHUTDOWN_STATE", text)
+        if self._coordinator.membership.is_nats_down:
+            raise MasterNotReadyError("no NATS server responds")
+        if request.action in _ORDERED_STOPS:
+            return
+        if self._table.problem:
+            raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")
+        if self._leadership.has_rival:
+            text = "two hosts are both acting as master and are deciding which one remains"
+            raise MasterNotReadyError(text)
+        if state is SupvisorsState.INITIALIZATION:
+            raise MasterNotReadyError("the cluster is still initialising")
+
+    def _check_rules_allow(self, request: Request) -> None:
+        """Reject the addition or removal of hosts if it would make the active rules invalid."""
+        if request.action in ("add_address", "remove_address"):
+            hosts = set(self._shared.addresses.names)
+            change = hosts.union if request.action == "add_address" else hosts.difference
+            if why_not := self._why_not_hosts(len(change(request.names))):
+                raise RequestRejectedError("FAILED", why_not)
+
+    def _change_host(self, request: Request) -> None:
+        """Store a host's promotion or demotion, or free its name for another machine."""
+        coordinator = self._coordinator
+        if not self._table.is_writable:
+            raise MasterNotReadyError
+        if request.action == "replace_address":
+            peer = self._shared.addresses.peer(request.names[0])
+            is_lost = peer is not None and coordinator.detector.is_certain(peer)
+            why_not = coordinator.holders.replace(request.names[0], is_lost=is_lost)
+        else:
+            why_not = coordinator.director_changes.handle_request(request)
+        if why_not:
+            raise RequestRejectedError("FAILED", why_not)
+
+    def _conciliate(self, strategy: ConciliationStrategy) -> None:
+        conflicts = sorted(process.namespec for process in self._shared.processes.conflicts)
+        if not conflicts:
+            raise RequestRejectedError("FAILED", rejections.NO_CONFLICT)
+        if strategy is ConciliationStrategy.USER:
+            raise RequestRejectedError("INCORRECT_PARAMETERS", rejections.USER_STRATEGY)
+        if not self.control_loop.may_act:
+            raise MasterNotReadyError
+        for namespec in conflicts:
+            self.control_loop.mark_program(namespec)
+        self._reconcile(strategy)
+
+    def show_last_known(self, hosts: AddressSet) -> None:
+        """Use the saved process states of hosts that have not reported, until they do."""
+        self._hosts.introduce_from_table(hosts)
+
+    def stop_orphans(self) -> None:
+        """Stop the local processes, because supervisord died while it was stopping them."""
+        local = self._shared.addresses.local
+        for process in self._shared.processes.known_to(local):
+            if local in process.awake:
+                name = process.namespec
+                self._coordinator.calls.call(
+                    local, "stop", name, "", ignore_result, cause=BY_SHUTDOWN
+                )
+
+    # --- changes of the input --------------------------------------------------------------
+
+    def changed(
+        self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo
+    ) -> None:
+        """Add a process event to the history of the process, and update the host's loading."""
+        remember(process, address, before, info)
+        if process.managed and not self._is_member:
+            self.control_loop.update_load(address.name)
+        if process.group in self.control_loop.requirements.index.applications:
+            self.control_loop.mark(self.slots.key_at(process.namespec, address.name))
+
+    def _follow_rules(self) -> None:
+        self.rules.follow_table()
+        if not self.rules.take_change():
+            return
+        self.slots.rules_at = self.rules.stored.timestamp
+        self.desired.raise_timestamp(self.slots.rules_at)
+        self.desired.version += 1  # members fetch the rules together with the desired state
+        reports = self._shared.reports
+        for host in self._shared.addresses.names:  # more programs may be managed now
+            self._exchange.handle_reports((name, host) for name in reports.of_host(host))
+        if not self._is_member:
+            self.control_loop.mark_all()
+
+    def _send_later_rules(self) -> None:
+        """Send the master the stored rules that it has missed."""
+        master = self._leadership.master
+        if master and self._table.is_current and not self._leadership.leads and self.rules.is_ahead:
+            request = Request("apply_rules", rules=self.rules.stored)
+            self._coordinator.calls.call(master, "request", "", "", ignore_result, request=request)
+
+    def _collect_changes(self) -> None:
+        self._follow_rules()
+        for address, namespec in self._shared.processes.take_listed():
+            self._cleanup.note_listed(namespec, address.name)
+            if not self._is_member:
+                self.slots.forget_candidates(namespec)
+                self._to_scale.add(application_of(namespec))
+                self.control_loop.mark(self.slots.key_at(namespec, address.name))
+                self.control_loop.update_load(address.name)
+        if self._table.has_changes:
+            keys = self._table.take_changes()
+            self._exchange.handle_table_changes(keys)
+            for key in keys:
+                self._handle_table_change(key)
+        if self._shared.reports.has_changes:
+            changes = self._shared.reports.take_changes()
+            self._exchange.handle_reports(changes)
+            for namespec, host in () if self._is_member else changes:
+                self.control_loop.mark(self.slots.key_at(namespec, host))
+        for record in self.desired.take_changes() if self.desired.has_changes else ():
+            if not self._is_member:
+                self._handle_desired_change(record)
+
+    def _handle_table_change(self, key: Key) -> None:
+        kind, name, _ = key
+        if kind == "slot":
+            outcome = self.control_loop.get(key)
+            may_act = self.control_loop.may_act
+            if may_act and outcome is not None and outcome.slot.assignment == self._table.get(key):
+                self.views.show_fenced_runs(outcome.slot)
+                self._sender.release(key)
+            else:
+                self.control_loop.mark(key)
+        elif kind == "application" and not self.control_loop.may_act:
+            self.control_loop.mark_application(name)
+        elif kind == "host" and self._hosts.has_other_stored_labels(key[2]):
+            self._coordinator.changed |= self._shared.addresses.set_of([key[2]])
+
+    def _handle_desired_change(self, record: DesiredState) -> None:
+        if not record.name:
+            self._coordinator.changed |= self._shared.addresses.set_of([record.address])
+        elif record.address:
+            self.control_loop.mark(slot_key(record.name, record.address))
+        elif is_pattern_scope(record.name):
+            for name in self.control_loop.applications:
+                self.control_loop.mark_application(name)
+        elif ":" in record.name:
+            self.control_loop.mark_program(record.name)
+            self._to_scale.add(application_of(record.scale.subject))
+        else:
+            self.control_loop.mark_application(record.name)
+
+    def _lease_s_of(self, address: Address) -> int:
+        if address is self._shared.addresses.local:
+            return self.lease_s
+        return address.heartbeat.lease_s if address.heartbeat is not None else 0
+
+    def _refresh_hosts(self, *, is_tick: bool) -> None:
+        addresses = self._shared.addresses
+        changed = self._coordinator.changed | addresses.local.as_set | self._hosts.added()
+        self._coordinator.changed = NO_ADDRESSES
+        if is_tick and (self._led_epoch is not None or self.control_loop.has_slots):
+            changed |= self._hosts.in_transition
+            if (master := self._leadership.master) is not None:  # see `Host.cut_from`
+                changed |= master.report.unreachable & self._coordinator.membership.usable
+        has_removals = len(self._hosts.by_name) > len(addresses)
+        if self._leadership.followed_vote != self._epoch or has_removals:
+            self._epoch = self._leadership.followed_vote
+            changed = addresses.all
+        for name in self._hosts.forget_removed():
+            self._leases.forget(name)
+            self._coordinator.holders.release(name)
+            self.control_loop.mark_host(name)
+        examined = addresses.of(changed & addresses.all)
+        for address in examined:
+            self._leases.handle_lease_request(address, self._lease_s_of(address))
+            labels = self._hosts.get(address.name).labels
+            if self._hosts.refresh(address):
+                if labels != self._hosts.get(address.name).labels:
+                    self.slots.forget_labels(address)
+                self.control_loop.mark_host(address.name)
+        for namespec in self.slots.take_shifted():
+            self.desired.affected.add(namespec)
+            self.control_loop.mark_program(namespec)
+        self._hosts.introduce_from_table(changed & self._coordinator.losses.unknown)
+        if self._has_taken_over and self._table.is_writable:
+            self._hosts.write_records(examined)
+
+    # --- one loop iteration ----------------------------------------------------------------
+
+    def advance(
+        self, state: SupvisorsState, *, may_act: bool, stays: bool, is_tick: bool
+    ) -> StateTrigger | None:
+        """Decide and send starts and stops, and return a cluster state transition or None.
+
+        Args:
+            may_act: this host knows no rival master and is not cut off from the cluster.
+            stays: the local supervisord is neither shutting down nor reloading.
+        """
+        self._follow_leadership(state)
+        self._collect_changes()
+        self._exchange.advance(is_tick=is_tick)
+        self._clean_up(is_tick=is_tick)
+        if self._is_member:
+            return None
+        if is_tick:
+            self._send_later_rules()
+        self._refresh_hosts(is_tick=is_tick)
+        self._leases.advance(is_tick=is_tick)
+        self.slots.elected_s = self._leases.elected_s
+        leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
+        acts = leads and may_act and self._table.is_writable and self._take_over()
+        self._reconcile_as(may_act=acts)
+        if self.ending is not None and self.slots.ending is None:
+            # A crash has just ended the cluster, which overrides the commands of the first call.
+            self._reconcile_as(may_act=acts)
+        self._sender.send()
+        # A follower often lacks the latest batch for a moment, which must not interrupt a start.
+        is_lagging = self.views.is_current and self._led_epoch is None and not self._table.problem
+        is_current = self._leadership.master is not None and (self._table.is_current or is_lagging)
+        self.views.advance(is_current=is_current, is_tick=is_tick)
+        return self._next_state(state) if leads else None
+
+    def _clean_up(self, *, is_tick: bool) -> None:
+        """Delete the records of removed programs, if it is certain that no host has them."""
+        if self._is_member:
+            if is_tick and self._shared.addresses.local.stream.boot and self._cleanup.is_due():
+                self._cleanup.clean_member()
+        elif not (self._has_taken_over and self._table.is_writable and self._hosts.all_report):
+            self._cleanup.postpone()
+        elif is_tick and self._cleanup.is_due():
+            self._cleanup.clean_table()
+
+    def _reconcile_as(self, *, may_act: bool) -> None:
+        """Reconcile; evaluate everything after a change of this host's role or of `ending`."""
+        ending = self.ending.cause if self.ending is not None else None
+        if may_act != self.control_loop.may_act or ending != self.slots.ending:
+            self.control_loop.may_act = may_act
+            self.slots.ending = ending
+            self._sender.clear()
+            self.control_loop.mark_all()
+        self._reconcile()
+
+    def _reconcile(self, conciliation: ConciliationStrategy | None = None) -> None:
+        self._collect_changes()
+        self.control_loop.may_act &= self._table.is_writable
+        if self.control_loop.may_act and not self.control_loop.is_up_to_date:
+            self.desired.apply_pattern_stops(self.control_loop.queued)
+            for program, scale in list(self.desired.counts.items()) if self._to_scale else ():
+                if application_of(program) in self._to_scale:
+                    self.desired.merge(self.slots.scaled(scale))
+            self._to_scale.clear()
+            if self.desired.has_changes:
+                self._collect_changes()
+        if changed := self.control_loop.advance(conciliation):
+            self._sender.update(changed)
+            self.views.update(changed)
+        if self.control_loop.requirements.take_liveness_news():
+            self.desired.version += 1  # members fetch the unmet entries with the desired state
+        if (crashes := self.control_loop.take_endings()) and self.ending is None:
+            self.ending = ending_after(crashes, self._shared, self._table)
+
+    def _own_epoch(self) -> Vote | None:
+        return self._leadership.vote if self._leadership.leads else None
+
+    def _follow_leadership(self, state: SupvisorsState) -> None:
+        master = self._leadership.master
+        if master is not None and not self._leadership.leads and master.heartbeat is not None:
+            self.ending = master.heartbeat.ending
+        led_epoch = self._own_epoch()
+        if led_epoch == self._led_epoch:
+            return
+        if self._led_epoch is None and state not in ENDING:
+            self.ending = None  # A newly started agent must not repeat the restart or shutdown.
+        self._led_epoch = led_epoch
+        self._has_taken_over = False
+        if self.ending is not None:
+            self._system_stop.step_down(self.ending)
+        self._system_stop.reset()
+
+    def _take_over(self) -> bool:
+        """Return whether a new master has received enough reports from the hosts to act."""
+        if self._has_taken_over or self._hosts.awaits_followers:
+            return self._has_taken_over
+        coordinator = self._coordinator
+        if coordinator.lease is not None and coordinator.enrolment.admit_from_table(self._table):
+            return False
+        is_cold_start = self._hosts.is_cold_start()
+        if is_cold_start is not None:
+            self._write_cluster_record(is_cold_start=is_cold_start)
+            self._hosts.write_records(self._shared.addresses)
+            self._has_taken_over = True
+        return self._has_taken_over
+
+    def _write_cluster_record(self, *, is_cold_start: bool) -> None:
+        stored = self._table.get(ClusterRecord().key)
+        first = ClusterRecord(created_ns=self._shared.clock.wall_ns)
+        record = stored if isinstance(stored, ClusterRecord) else first
+        record = replace(record, cold_starts=record.cold_starts + is_cold_start)
+        if record != stored:
+            self._table.write(record)
+
+    def _next_state(self, state: SupvisorsState) -> StateTrigger | None:
+        control_loop = self.control_loop
+        is_known = control_loop.may_act and control_loop.is_up_to_date
+        if state in ENDING:
+            if self.ending is None:  # the previous master was ending, but no request has survived
+                return StateTrigger.CALLED_OFF
+            has_stopped = is_known and not control_loop.is_stopping and not self._table.has_writes
+            self._system_stop.advance(self.ending, has_stopped=has_stopped)
+            return None
+        if self.ending is not None:
+            return _STOP_TRIGGERS[self.ending.action]
+        if state is SupvisorsState.DEPLOYMENT:
+            return StateTrigger.STARTS_DONE if is_known and not control_loop.is_starting else None
+        has_conflicts = bool(self._shared.processes.conflicts)
+        return StateTrigger.CONFLICTS if has_conflicts else StateTrigger.CONFLICTS_OVER

@@ -1,0 +1,1 @@
+"""Reads files safely and examines paths, with the standard library only."""

@@ -1,1 +1,0 @@
-"""Operating system services for the agent: files, descriptors, connections and logging."""

@@ -1,0 +1,1 @@
+"""Makes text safe and helpful to show, with the standard library only."""
