@@ -13,7 +13,7 @@ from supvisors.core.protocol.records import NO_CAUSE
 from supvisors.core.reconciler import moves
 from supvisors.domain.model import ConciliationStrategy, Distribution, ProcessRule
 from supvisors.domain.model import RunningFailureStrategy as Strategy
-from supvisors.supervision.runs import tracker
+from supvisors.supervision.runs import health, tracker
 from tests.support.checker.history import Action
 from tests.support.checker.report import Property
 from tests.support.sim import mutants
@@ -331,7 +331,7 @@ PATCHES: Final = {
     "has-no-limit-of-health-restarts": (
         "health/restart-limit",
         ALWAYS_HANGS,
-        (tracker, "HEALTH_RESTART_DELAYS_S", (0,) * 7),
+        (health, "HEALTH_RESTART_DELAYS_S", (0,) * 7),
     ),
     "ignores-a-stop-during-a-health-restart": (
         "health/after-stop",
@@ -351,7 +351,7 @@ PATCHES: Final = {
     "never-gives-up-a-sick-host": (
         "availability/down",
         SCENARIOS["service-with-autorestart-leaves-a-sick-host"],
-        (tracker, "HOST_FAILURES_MAX", 1_000_000),
+        (health, "HOST_FAILURES_MAX", 1_000_000),
     ),
 }
 

@@ -36,7 +36,7 @@ class Host:
         self.runs.instruct(Instructions(programs=(instruction,), rules_digest=digest))
 
     def record(self, outcome: CheckOutcome, execution: ExecutionId | None = None) -> str:
-        self.runs.record_check(DB, execution or self.run.execution_id, outcome, "a reason")
+        self.runs.health.record_check(DB, execution or self.run.execution_id, outcome, "a reason")
         return self.run.health.name
 
     def fail(self) -> float | None:
@@ -44,7 +44,7 @@ class Host:
         self.runs.running(DB)
         self.record(CheckOutcome.PASSED)
         assert self.record(CheckOutcome.FAILED) == "UNHEALTHY"
-        return self.runs.health_restart_delay_s(DB, self.run.execution_id)
+        return self.runs.health.restart_delay_s(DB, self.run.execution_id)
 
     def restart(self) -> bool:
-        return self.runs.restart_unhealthy(DB, self.run.execution_id)
+        return self.runs.health.restart_unhealthy(DB, self.run.execution_id)

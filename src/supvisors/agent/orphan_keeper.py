@@ -171,7 +171,7 @@ class OrphanKeeper:
                 self._report_exit(info)
         for name, entry in left.items():
             self._adopt(name, entry)
-        for report in self._runs.reports():
+        for report in self._runs.programs.reports():
             if report.namespec not in left:
                 self._runs.gave_up(report.namespec)
                 self._runs.gone(report.namespec)
@@ -189,7 +189,7 @@ class OrphanKeeper:
 
         They are stopped at once, because nothing could stop them later if this agent died too.
         """
-        for name in self._runs.take_fenced():
+        for name in self._runs.permit.take_fenced():
             entry = self._orphans[name]
             try:
                 entry.stop()
@@ -234,7 +234,7 @@ class OrphanKeeper:
             self._runs.cancel(name, command)
         if action == "check":
             result = arguments["execution"], arguments["outcome"], arguments["reason"]
-            self._runs.record_check(name, *result)
+            self._runs.health.record_check(name, *result)
         if action in ("cancel", "check"):
             return DoneFrame(0)
         if action != "stop":
@@ -357,7 +357,7 @@ class OrphanKeeper:
     # --- reports to the core ---------------------------------------------------------------
 
     def _publish_reports(self) -> None:
-        if reports := self._runs.take_changes():
+        if reports := self._runs.programs.take_changes():
             self._seq += 1
             self._handle_input(ReportsChanged(self._address, self._boot, self._seq, reports))
 
@@ -407,7 +407,7 @@ class OrphanKeeper:
             cause or before.why,
             before.restarts,
             number=self._number,
-            report=self._runs.take_change(name),
+            report=self._runs.programs.take_change(name),
         )
         self._infos[namespec(group, process)] = ProcessInfo(
             group,

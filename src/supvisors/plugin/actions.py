@@ -144,7 +144,7 @@ class SupervisorActions:
                 self._rpc.stopProcess(namespec, False)
 
     def _renew(self, since_s: float, until_ns: int) -> None:
-        self._tracker.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
+        self._tracker.permit.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
 
     def _cancel(self, namespec: str, run: Any) -> None:
         self._tracker.cancel(namespec, command_from_json(run))
@@ -238,7 +238,7 @@ class SupervisorActions:
 
     def _record_check(self, namespec: str, execution: Any, outcome: str, reason: str) -> None:
         checked = execution_from_json(execution)
-        self._tracker.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
+        self._tracker.health.record_check(namespec, checked, CheckOutcome(outcome), str(reason))
 
     def _restart_unhealthy(
         self, namespec: str, execution: Any, has_worked: bool = True

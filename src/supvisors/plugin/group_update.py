@@ -333,7 +333,7 @@ def _condition(hooks: ProcessHooks, tracker: RunTracker, now_s: float) -> _Condi
     if checked is HealthState.WAITING:
         return _Condition(starting=f"{name} to become ready")
     if checked is HealthState.READY:
-        return _Condition(tracker.health_age_s(name))
+        return _Condition(tracker.health.age_s(name))
     if health.healthy_since_s is not None:
         return _Condition(now_s - health.healthy_since_s)
     return _Condition(starting=name if is_alive else "")

@@ -8,7 +8,7 @@ hosts did and what the operator asked for, not the master's statuses. All clocks
 from __future__ import annotations
 
 import copy
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Literal, TypeVar
 
@@ -28,6 +28,9 @@ from supvisors.domain.runs import (
     ProgramReport,
     RunCommand,
 )
+from supvisors.supervision.runs.failover import FailoverPolicy
+from supvisors.supervision.runs.health import HealthTracker
+from supvisors.supervision.runs.permit import Permit
 from supvisors.supervision.runs.tracker import RunTracker
 from tests.simulation.golden.steps import Reconcile
 
@@ -68,6 +71,19 @@ def _clone(value: T) -> T:
         (name, copy.copy(each) if type(each) in (dict, set) else each)
         for name, each in vars(value).items()
     )
+    return clone
+
+
+def _clone_tracker(tracker: RunTracker, wall_ns: Callable[[], int]) -> RunTracker:
+    """Copy a tracker with its parts and records, much faster than `copy.deepcopy` does."""
+    clone = _clone(tracker)
+    clone._wall_ns = wall_ns
+    clone.conditions = _clone(tracker.conditions)
+    clone.programs = _clone(tracker.programs)
+    clone.programs._programs = {each.namespec: copy.copy(each) for each in tracker.programs}
+    clone.health = HealthTracker(clone.programs, clone.conditions, float)
+    clone.permit = Permit(clone.programs, clone.conditions, float)
+    clone.failover = FailoverPolicy(clone.incarnation, clone.programs, clone.conditions)
     return clone
 
 
@@ -123,9 +139,10 @@ class World:
 
     def fork(self) -> World:
         fork = _clone(self)
-        fork.trackers = {name: _clone(tracker) for name, tracker in self.trackers.items()}
-        for tracker in fork.trackers.values():
-            tracker._wall_ns = lambda: fork.clock
+        fork.trackers = {
+            name: _clone_tracker(tracker, lambda: fork.clock)
+            for name, tracker in self.trackers.items()
+        }
         return fork
 
     def key(self) -> Hashable:
@@ -134,7 +151,10 @@ class World:
             (self.clock, self.now_s, self.is_masters_turn, self.timestamp, self.deadline_s),
             (self.record, self.in_flight, frozenset(self.sent)),
             (*self.conditions.values(), *self.hosts.values()),
-            tuple((each.incarnation, frozenset(each.reports())) for each in self.trackers.values()),
+            tuple(
+                (each.incarnation, frozenset(each.programs.reports()))
+                for each in self.trackers.values()
+            ),
             tuple(
                 (each.desired, each.assignment, each.changed_s, frozenset(each.reports.items()))
                 for each in self.slots
@@ -151,7 +171,7 @@ class World:
             self._reconcile()
         else:
             # Processes advance last, so that a start overlaps with a stop of the previous turn.
-            earlier = {name: tracker.reports() for name, tracker in self.trackers.items()}
+            earlier = {name: tracker.programs.reports() for name, tracker in self.trackers.items()}
             self.deliver(self.in_flight)
             for name, tracker in self.trackers.items():
                 self._advance(tracker, earlier[name])
@@ -231,7 +251,7 @@ class World:
 
     def _with_report(self, slot: Slot, host: str) -> Slot:
         name = slot.namespec
-        report = self.trackers[host].report(name)
+        report = self.trackers[host].programs.report(name)
         if slot.replica not in ("", host):
             return slot
         if (name, host) in self.unreported_stops:

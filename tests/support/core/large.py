@@ -153,7 +153,11 @@ class LargeCluster:
         self._second()
         for name in self._live_peers:
             listed = PeerSnapshot(
-                BOOT, 0, self._infos(name), tap_number=0, reports=self._taps[name].runs.reports()
+                BOOT,
+                0,
+                self._infos(name),
+                tap_number=0,
+                reports=self._taps[name].runs.programs.reports(),
             )
             fact = SnapshotReceived(name, BOOT, listed)
             self._probe("list", partial(self._decide, fact))

@@ -14,7 +14,7 @@ def checked(cluster: ExecutingCluster, name: str, host: str, outcome: CheckOutco
     tap = cluster.nodes[host].tap
     run = tap.runs.run(name)
     assert run is not None
-    tap.runs.record_check(name, run.execution_id, outcome, "connection refused")
+    tap.runs.health.record_check(name, run.execution_id, outcome, "connection refused")
     record = tap.changed_reports()
     assert record is not None
     cluster.handle_input(host, record)

@@ -77,7 +77,11 @@ class Peer:
     def fetched(self, **fields: Any) -> SnapshotReceived:
         known = tuple(self.tap.known.values())
         listed = PeerSnapshot(self.tap.boot, self.tap.seq, known, tap_number=self.tap.number)
-        listed = replace(listed, reports=self.tap.runs.reports(), leaving=self.tap.runs.leaving)
+        listed = replace(
+            listed,
+            reports=self.tap.runs.programs.reports(),
+            leaving=self.tap.runs.conditions.leaving,
+        )
         return SnapshotReceived(self.name, self.boot, replace(listed, **fields))
 
     def got(self, record: StreamRecord) -> StreamRecordReceived:

@@ -76,7 +76,7 @@ class Tap:
         self.runs = RunTracker(self.boot, self.wall_ns, self.is_connected, self.monotonic_s)
         for info in self.known.values():
             self.track(info)
-        self.runs.take_changes()
+        self.runs.programs.take_changes()
 
     def command(self, action: str, namespec: str, run: RunCommand | None) -> bool:
         """Pass an agent's command to the tracker; return whether to start or stop the process."""
@@ -93,7 +93,7 @@ class Tap:
 
     def changed_reports(self) -> ReportsChanged | None:
         """Return a record for the reports that no other record has carried, if there are any."""
-        reports = self.runs.take_changes()
+        reports = self.runs.programs.take_changes()
         return ReportsChanged(self.address, self.boot, self.next(), reports) if reports else None
 
     def health(self, namespec: str, state: HealthState, reason: str = "") -> ReportsChanged:
@@ -101,7 +101,9 @@ class Tap:
         run = self.runs.run(namespec)
         assert run is not None
         self.runs.adopt(namespec, replace(run, health=state, health_reason=reason))
-        return ReportsChanged(self.address, self.boot, self.next(), self.runs.take_changes())
+        return ReportsChanged(
+            self.address, self.boot, self.next(), self.runs.programs.take_changes()
+        )
 
     def track(self, info: ProcessInfo) -> None:
         """Report the new state of a process to the tracker."""
@@ -117,7 +119,7 @@ class Tap:
                 runs.spawned(name)
             case ProcessState.RUNNING:
                 runs.running(name)
-            case ProcessState.STOPPING | ProcessState.STOPPED if not runs.is_health_restarting(
+            case ProcessState.STOPPING | ProcessState.STOPPED if not runs.health.is_restarting(
                 name
             ):
                 runs.stop_locally(name)
@@ -144,8 +146,8 @@ class Tap:
             tuple(self.known.values()),
             lost,
             self.number,
-            self.runs.reports(),
-            self.runs.leaving,
+            self.runs.programs.reports(),
+            self.runs.conditions.leaving,
         )
 
     def change(
@@ -196,7 +198,7 @@ class Tap:
             restarts,
             again,
             self.number,
-            self.runs.take_change(f"{group}:{name}"),
+            self.runs.programs.take_change(f"{group}:{name}"),
         )
 
     def add(self, group: str, infos: Iterable[ProcessInfo]) -> GroupAdded:
@@ -211,17 +213,19 @@ class Tap:
         for name in names:
             self.runs.gone(name)
         self._forget(group)
-        reports = self.runs.take_changes()
+        reports = self.runs.programs.take_changes()
         return GroupRemoved(self.address, self.boot, self.next(), group, reports)
 
     def reset(self, infos: Iterable[ProcessInfo]) -> GroupsReset:
         self.known = {(info.group, info.name): info for info in infos}
         self.runs.reloaded()
-        for report in self.runs.reports():
+        for report in self.runs.programs.reports():
             self.runs.gone(report.namespec)
-        self.runs.take_changes()
+        self.runs.programs.take_changes()
         processes = tuple(self.known.values())
-        return GroupsReset(self.address, self.boot, self.next(), processes, self.runs.reports())
+        return GroupsReset(
+            self.address, self.boot, self.next(), processes, self.runs.programs.reports()
+        )
 
     def leaving(self, mode: Literal["shutdown", "reload"]) -> SupervisordLeaving:
         for name in self.runs.leave(mode):

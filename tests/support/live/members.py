@@ -184,7 +184,7 @@ class Member:
             self._runs.gone(namespec)
             self._publish(group, name, ProcessState.STOPPED)
         self._runs.cancel(namespec, command.run)
-        if reports := self._runs.take_changes():
+        if reports := self._runs.programs.take_changes():
             self._seq += 1
             self._step(ReportsChanged(self.name, self._boot, self._seq, reports))
 
@@ -192,7 +192,7 @@ class Member:
         number = self.events + 1
         self._seq += 1
         source = self.name, self._boot, self._seq, time.time_ns()
-        report = self._runs.take_change(f"{group}:{name}")
+        report = self._runs.programs.take_change(f"{group}:{name}")
         self._step(
             ProcessChanged(*source, group, name, state, pid=number, number=number, report=report)
         )

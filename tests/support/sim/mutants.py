@@ -112,7 +112,7 @@ def ignore_readiness(slot: Slot) -> Slot:
 
 def stop_unless_restarting(runs: RunTracker, namespec: str, run: RunCommand | None = None) -> bool:
     """Replace `RunTracker.stop_by_command`, and ignore a stop during a health restart."""
-    return not runs.is_health_restarting(namespec) and _STOP_BY_COMMAND(runs, namespec, run)
+    return not runs.health.is_restarting(namespec) and _STOP_BY_COMMAND(runs, namespec, run)
 
 
 def hide_replica_hosts(slot: Slot) -> Slot:

@@ -142,7 +142,7 @@ class Supervisord:
             self._add_processes(known)
             for info in self.tap.known.values():
                 self.tap.track(info)
-            self.runs.take_changes()
+            self.runs.programs.take_changes()
             return
         for group in sorted(workload.groups):
             if rng.random() < workload.has_group:
@@ -226,7 +226,9 @@ class Supervisord:
         """Execute `supervisorctl start`, unless the plugin rejects it."""
         is_possible = key in self._programs and not self.is_dead
         name = ":".join(key)
-        if self.runs.is_placed_by_master(name) and self.runs.why_not_in_place(name):
+        if self.runs.failover.is_placed_by_master(name) and self.runs.failover.why_not_in_place(
+            name
+        ):
             return  # the plugin's request to the master is an operator's `Action.START`
         if is_possible and self.runs.start_manually(name) is None:
             self._start(key, BY_COMMAND, Origin.SUPERVISORCTL)
@@ -282,7 +284,7 @@ class Supervisord:
         """Pass the outcome of an agent's check of the current process to the tracker."""
         name = ":".join(key)
         if (run := self.runs.run(name)) is not None:
-            self.runs.record_check(name, run.execution_id, outcome, "connection refused")
+            self.runs.health.record_check(name, run.execution_id, outcome, "connection refused")
             self._record_health(key)
             self._publish_reports()
 
@@ -290,9 +292,9 @@ class Supervisord:
         """Stop an unhealthy process if the tracker allows that. The orphan keeper never does."""
         name = ":".join(key)
         run = self.runs.run(name)
-        if run and not self.is_dead and self.runs.restart_unhealthy(name, run.execution_id):
+        if run and not self.is_dead and self.runs.health.restart_unhealthy(name, run.execution_id):
             self._recorder.stopped_unhealthy(key)
-            is_restart = self.runs.is_health_restarting(name)
+            is_restart = self.runs.health.is_restarting(name)
             cause = ProcessCause(CauseCode.UNHEALTHY, run.health_reason)
             self._stop_process(key, cause, None if is_restart else Ending.CRASHED)
 
@@ -308,13 +310,13 @@ class Supervisord:
     def renew(self, since_s: float) -> None:
         """Perform an agent's `renew`, which the orphan keeper ignores."""
         if not self.is_dead:
-            self.runs.renew(since_s)
+            self.runs.permit.renew(since_s)
             self._watch_lease()
             self._publish_reports()
 
     def _watch_lease(self) -> None:
         """Stop the fenced programs, and keep checking while any run depends on the lease."""
-        for name in self.runs.take_fenced():
+        for name in self.runs.permit.take_fenced():
             group, _, process = name.partition(":")
             self._stop_process((group, process), BY_SELF_FENCE, Ending.FENCED)
 
@@ -322,7 +324,7 @@ class Supervisord:
             self._is_watching_lease = False
             self._watch_lease()
 
-        if self.runs.fence_due_s is not None and not self._is_watching_lease:
+        if self.runs.permit.fence_due_s is not None and not self._is_watching_lease:
             self._is_watching_lease = True
             self._schedule(LEASE_POLL_S, check_again)
 
@@ -432,7 +434,7 @@ class Supervisord:
     def _stopped(self, key: Key) -> None:
         name = ":".join(key)
         self.change(key, S.STOPPED, exit_facts=ExitFacts(signal=15))
-        if not self.runs.is_health_restarting(name):
+        if not self.runs.health.is_restarting(name):
             return
         if self.runs.respawn(name):
             self._recorder.respawned_unhealthy(key)
@@ -523,14 +525,14 @@ class Supervisord:
 
     def orphans(self) -> dict[str, Run]:
         """Return the runs in the PID table, by namespec."""
-        reports = self.runs.reports()
+        reports = self.runs.programs.reports()
         return {each.namespec: each.run for each in reports if each.run and each.run.is_alive}
 
     def die(self) -> None:
         """Die without stopping the programs. The agent reports those that no longer run."""
         self.is_dead = True
-        if self.runs.fence_due_s is not None:
-            reports = self.runs.reports()  # the orphan keeper's tracker has no lease
+        if self.runs.permit.fence_due_s is not None:
+            reports = self.runs.programs.reports()  # the orphan keeper's tracker has no lease
             self.runs = self.tap.runs = RunTracker(self.tap.boot, self._wall_ns)
             self.runs.restore(reports)
             self._watch_lease()

@@ -120,7 +120,7 @@ def test_autostart_follows_the_most_specific_rule_in_the_file(tmp_path: Path) ->
     found = read_group_rules({"rules_file": str(tmp_path / "rules.xml")})
     assert set(found) == set(book(text).group_rules)
     tracker = RunTracker("boot", lambda: 0)
-    tracker.set_group_rules(found)
+    tracker.conditions.set_group_rules(found)
     groups = ("shop", "store", "scan", "stock", "mail", "supvisors_http")
     assert [each for each in groups if tracker.autostart(f"{each}:a")] == ["shop", "stock"]
 

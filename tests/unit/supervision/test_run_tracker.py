@@ -15,7 +15,8 @@ from supvisors.domain.runs import (
     Run,
     RunCommand,
 )
-from supvisors.supervision.runs.tracker import Rejection, RunTracker
+from supvisors.supervision.runs.conditions import Rejection
+from supvisors.supervision.runs.tracker import RunTracker
 
 WEB = "shop:web"
 
@@ -153,9 +154,9 @@ def test_only_the_oldest_removed_programs_are_forgotten_and_their_run_ids_are_no
             runs.stop_locally(name)
             runs.gone(name)
     old_id = last(runs).run_id
-    runs.take_changes()
-    runs.drop_old_reports(exists=lambda name: name == names[0])
-    assert runs.take_changes() == (ProgramReport(WEB), ProgramReport(names[2]))
-    assert len(runs.reports()) == PROGRAMS_MAX
+    runs.programs.take_changes()
+    runs.programs.drop_oldest(exists=lambda name: name == names[0])
+    assert runs.programs.take_changes() == (ProgramReport(WEB), ProgramReport(names[2]))
+    assert len(runs.programs.reports()) == PROGRAMS_MAX
     assert runs.start_manually(WEB) is None
     assert last(runs).run_id > old_id

@@ -36,7 +36,7 @@ def restart_when_due(host: Host) -> float:
     assert delay_s is not None
     host.now_s += delay_s
     assert host.restart()
-    if host.runs.is_health_restarting(DB):
+    if host.runs.health.is_restarting(DB):
         host.runs.reaped(DB)
         assert host.runs.respawn(DB)
         host.runs.spawned(DB)
@@ -61,7 +61,7 @@ def test_service_leaves_its_host_if_a_restarted_process_never_works(allowance_s:
     delay_s = host.fail()
     assert delay_s is not None
     host.now_s += delay_s
-    assert host.runs.restart_unhealthy(DB, host.run.execution_id, has_worked=False)
+    assert host.runs.health.restart_unhealthy(DB, host.run.execution_id, has_worked=False)
     assert (host.run.phase, host.run.failures) == (Phase.CRASHED, HOST_FAILURES_MAX)
 
 
@@ -106,7 +106,7 @@ def test_standby_repeats_an_init_job_only_for_a_stopped_application(is_stopped: 
             programs=programs, group_rules=(GroupRule("shop", is_pattern=False, has_failover=True),)
         )
     )
-    assert runs.is_job_of_other_host(job.namespec) != is_stopped
+    assert runs.failover.is_job_of_other_host(job.namespec) != is_stopped
 
 
 def test_health_restarts_and_crashes_share_the_count() -> None:

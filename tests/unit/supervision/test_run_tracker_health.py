@@ -151,7 +151,7 @@ def test_failure_strategy_turns_the_restart_into_a_crash_that_counts_for_the_lim
     host = Host(replace(CHECKED, reports_crashes=True))
     host.fail()
     assert host.restart()
-    assert (host.run.phase, host.runs.is_health_restarting(DB)) == (Phase.CRASHED, False)
+    assert (host.run.phase, host.runs.health.is_restarting(DB)) == (Phase.CRASHED, False)
     host.runs.gone(DB)
     assert host.runs.start_manually(DB) is None
     host.runs.spawned(DB)
@@ -161,7 +161,7 @@ def test_failure_strategy_turns_the_restart_into_a_crash_that_counts_for_the_lim
 def test_adopted_process_stays_ready_even_if_the_instructions_come_later() -> None:
     host = Host()
     host.record(CheckOutcome.PASSED)
-    saved = json.loads(json.dumps(report_to_json(host.runs.report(DB))))
+    saved = json.loads(json.dumps(report_to_json(host.runs.programs.report(DB))))
     host.runs = RunTracker("next", lambda: 5)
     host.runs.adopt(DB, run_from_json(saved["run"]))
     host.runs.running(DB)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from supvisors.domain.runs import Instruction, Instructions, Phase, RunCommand
-from supvisors.supervision.runs.tracker import Rejection, RunTracker
+from supvisors.supervision.runs.conditions import Rejection
+from supvisors.supervision.runs.tracker import RunTracker
 
 DB = "shop:db"
 
@@ -18,10 +19,12 @@ class Host:
 
     def command(self, self_fence_s: int = 20) -> RunCommand:
         """Return the master's next start command."""
-        return RunCommand("now", self.runs.report(DB).highest_run_id + 1, 1, 0, self_fence_s)
+        return RunCommand(
+            "now", self.runs.programs.report(DB).highest_run_id + 1, 1, 0, self_fence_s
+        )
 
     def running(self) -> Host:
-        self.runs.renew(99.0)
+        self.runs.permit.renew(99.0)
         assert self.runs.start_by_command(DB, self.command()) is None
         self.runs.running(DB)
         return self
@@ -35,9 +38,9 @@ class Host:
 def test_self_fenced_program_is_started_only_by_the_master_and_only_with_a_lease() -> None:
     host = Host()
     assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_LEASE
-    host.runs.renew(80.0)
+    host.runs.permit.renew(80.0)
     assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_LEASE
-    host.runs.renew(99.0)
+    host.runs.permit.renew(99.0)
     assert host.runs.autostart(DB) is Rejection.SELF_FENCED
     assert host.runs.start_manually(DB) is Rejection.SELF_FENCED
     assert host.runs.start_by_command(DB, host.command(30)) is Rejection.OTHER_RULES
@@ -47,31 +50,35 @@ def test_self_fenced_program_is_started_only_by_the_master_and_only_with_a_lease
 def test_lease_duration_is_measured_from_the_latest_acknowledged_heartbeat() -> None:
     host = Host().running()
     host.now_s = 110.0
-    host.runs.renew(105.0)
-    host.runs.renew(102.0)
+    host.runs.permit.renew(105.0)
+    host.runs.permit.renew(102.0)
     host.now_s = 124.9
-    assert host.runs.take_fenced() == []
+    assert host.runs.permit.take_fenced() == []
     host.now_s = 125.0
-    assert host.runs.take_fenced() == [DB]
-    assert (host.phase, host.runs.take_fenced(), host.runs.fence_due_s) == (Phase.FENCED, [], None)
+    assert host.runs.permit.take_fenced() == [DB]
+    assert (host.phase, host.runs.permit.take_fenced(), host.runs.permit.fence_due_s) == (
+        Phase.FENCED,
+        [],
+        None,
+    )
 
 
 def test_program_is_still_self_fenced_if_the_lease_is_renewed_after_it_expired() -> None:
     host = Host().running()
     host.now_s = 200.0
-    host.runs.renew(199.0)
-    assert host.runs.take_fenced() == [DB]
+    host.runs.permit.renew(199.0)
+    assert host.runs.permit.take_fenced() == [DB]
 
 
 def test_renewals_that_waited_for_a_busy_supervisord_count_from_their_arrival() -> None:
     host = Host().running()
     host.now_s = 145.0
-    host.runs.renew(114.0, arrived_s=115.0)
-    host.runs.renew(129.0, arrived_s=130.0)
-    assert host.runs.take_fenced() == []
+    host.runs.permit.renew(114.0, arrived_s=115.0)
+    host.runs.permit.renew(129.0, arrived_s=130.0)
+    assert host.runs.permit.take_fenced() == []
     host.now_s = 160.0
-    host.runs.renew(148.0, arrived_s=149.0)  # the lease ended at that moment
-    assert host.runs.take_fenced() == [DB]
+    host.runs.permit.renew(148.0, arrived_s=149.0)  # the lease ended at that moment
+    assert host.runs.permit.take_fenced() == [DB]
 
 
 def test_autorestart_of_another_program_does_not_fence_before_the_renewals_are_read() -> None:
@@ -81,19 +88,19 @@ def test_autorestart_of_another_program_does_not_fence_before_the_renewals_are_r
     assert host.runs.exited("shop:web", is_expected=False, autorestarts=True)
     host.now_s = 125.0
     assert host.runs.respawn("shop:web")
-    host.runs.renew(114.0, arrived_s=115.0)
-    assert host.runs.take_fenced() == []
+    host.runs.permit.renew(114.0, arrived_s=115.0)
+    assert host.runs.permit.take_fenced() == []
 
 
 def test_start_command_sent_before_the_lease_expired_is_rejected_under_the_next_lease() -> None:
     host = Host()
-    host.runs.renew(99.0)
+    host.runs.permit.renew(99.0)
     delayed = host.command()
     host.now_s = 200.0
-    host.runs.renew(199.0)
+    host.runs.permit.renew(199.0)
     assert host.runs.start_by_command(DB, delayed) is Rejection.STALE
     current = host.command()
-    host.runs.renew(200.0)
+    host.runs.permit.renew(200.0)
     assert host.runs.start_by_command(DB, current) is None
 
 
@@ -110,10 +117,10 @@ def test_autorestart_needs_the_lease() -> None:
 def test_running_program_keeps_its_self_fence_deadline_when_the_rule_is_removed() -> None:
     host = Host().running()
     host.runs.instruct(Instructions())
-    assert host.runs.fence_due_s == 119.0
+    assert host.runs.permit.fence_due_s == 119.0
 
 
 def test_next_supervisord_fences_an_adopted_run() -> None:
     successor = Host()
     successor.runs.adopt(DB, Host().running().runs.run(DB))
-    assert successor.runs.take_fenced() == [DB]
+    assert successor.runs.permit.take_fenced() == [DB]

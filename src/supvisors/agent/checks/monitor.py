@@ -46,7 +46,7 @@ from supvisors.daemon.tasks import start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, hide_url_secrets
-from supvisors.supervision.runs.tracker import ERROR_LENGTH_MAX
+from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
 
 #: The limit on concurrent attempts of one check, for all processes of a program together.
 ATTEMPTS_MAX: Final = 8

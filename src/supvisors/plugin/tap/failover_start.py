@@ -1,6 +1,6 @@
 """Passes `supervisorctl start` to the master if the program's application has `failover`.
 
-`RunTracker` decides which starts this host may perform or request. This module sends the request
+`FailoverPolicy` decides which starts this host may perform or request. This module sends a request
 and waits for its result. Its generators yield whenever they wait, and Supervisor polls them.
 """
 
@@ -48,6 +48,7 @@ class FailoverStart:
     ) -> None:
         self._runs = runs
         self._tracker = runs.tracker
+        self._policy = runs.tracker.failover
         self._calls = calls
         self._hooks = hooks
         self._name = hooks.namespec
@@ -66,16 +67,15 @@ class FailoverStart:
         return poll if poll() is NOT_DONE_YET else True
 
     def _steps(self) -> _Steps:
-        tracker = self._tracker
-        yield from _until(lambda: not tracker.awaits_master(self._name), CLUSTER_WAIT_S)
-        if tracker.may_ask_master(is_trusted=not is_local()):
+        yield from _until(lambda: not self._policy.awaits_master(self._name), CLUSTER_WAIT_S)
+        if self._policy.may_ask_master(is_trusted=not is_local()):
             yield from self._start_by_request()
-        elif not tracker.has_master:
+        elif not self._tracker.conditions.has_master:
             yield from self._start_in_place()
-        elif tracker.withdraw_stop(self._name) or tracker.retry_failed(self._name):
+        elif self._policy.withdraw_stop(self._name) or self._policy.retry_failed(self._name):
             yield from self._await_command()
         else:  # the same script may be restarting the program on its host
-            yield from _until(lambda: not tracker.awaits_location(self._name), CLUSTER_WAIT_S)
+            yield from _until(lambda: not self._policy.awaits_location(self._name), CLUSTER_WAIT_S)
             yield from self._start_in_place()
 
     def _start_by_request(self) -> _Steps:
@@ -84,7 +84,7 @@ class FailoverStart:
         except RPCError as error:
             if error.code == Faults.ALREADY_STARTED:
                 # The request may have overtaken the report of this host's stop.
-                if not self._tracker.withdraw_stop(self._name):
+                if not self._policy.withdraw_stop(self._name):
                     raise
                 yield from self._await_command()
             elif error.code == Faults.ABNORMAL_TERMINATION or self._was_spawned():
@@ -108,11 +108,11 @@ class FailoverStart:
 
     def _start_in_place(self, problem: str = "") -> _Steps:
         """Start without a request to the master, or after its rejection with `problem`."""
-        rejection = self._tracker.why_not_in_place(self._name)
+        rejection = self._policy.why_not_in_place(self._name)
         if rejection is None:
             yield from _until_done(self._start_here())
             return
-        self._tracker.withdraw_stop(self._name)  # so that the master starts it as soon as it can
+        self._policy.withdraw_stop(self._name)  # so that the master starts it as soon as it can
         if problem:
             raise self._runs.start_fault(problem)
         raise self._runs.fault(self._hooks, rejection)

@@ -232,7 +232,8 @@ class Takeover:
             return
         hooks = hooks_of(process)
         assert hooks is not None, "hooks are installed before exits are watched"
-        if process.state == ProcessStates.RUNNING and self._tracker.is_stopped(entry.namespec):
+        program = self._tracker.programs.get(entry.namespec)
+        if process.state == ProcessStates.RUNNING and self._tracker.conditions.is_stopped(program):
             # An operator's stop was in progress when the previous agent exited.
             self._tracker.stop_by_command(entry.namespec)
             text = "an operator stopped it under the previous supervisord"

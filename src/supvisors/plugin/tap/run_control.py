@@ -45,7 +45,8 @@ from supvisors.plugin.tap.process_hooks import (
 from supvisors.plugin.wake import Wakeups
 from supvisors.supervision.process_group import ProcessGroup
 from supvisors.supervision.process_tree import ProcessTree, has_other_end
-from supvisors.supervision.runs.tracker import Rejection, RunTracker
+from supvisors.supervision.runs.conditions import Rejection
+from supvisors.supervision.runs.tracker import RunTracker
 
 GROUP_POLL_S: Final = 0.02
 KILL_REPEAT_S: Final = 1.0
@@ -147,8 +148,8 @@ class RunControl:
         self._wakeups = wakeups
         if not is_first:
             self.tracker.reloaded()
-            self.tracker.drop_old_reports(lambda name: bool(self._process(name)))
-            for report in self.tracker.take_changes():
+            self.tracker.programs.drop_oldest(lambda name: bool(self._process(name)))
+            for report in self.tracker.programs.take_changes():
                 self._check_gone(report.namespec)
         options = supervisord.options
         directory = options.supvisors.effective.get("state_dir", "").strip()
@@ -160,9 +161,11 @@ class RunControl:
         if is_first:
             stops = self.files.local_stops()
             self.tracker.restore(self.files.take_ended_runs(), stops)
-        if not self.tracker.has_stored_rules:
+        if not self.tracker.conditions.instructions.has_stored_rules:
             with suppress(OSError, ValueError, SyntaxError):  # the agent reports the error
-                self.tracker.set_group_rules(read_group_rules(options.supvisors.effective))
+                self.tracker.conditions.set_group_rules(
+                    read_group_rules(options.supvisors.effective)
+                )
 
     def end(self, *, is_last: bool) -> None:
         """Kill leftover process groups after supervisord has stopped all its programs.
@@ -203,11 +206,11 @@ class RunControl:
 
         Also schedule a wake-up of the loop for the next expiry.
         """
-        if (due_s := self.tracker.fence_due_s) is not None and due_s <= _lease_clock_s():
+        if (due_s := self.tracker.permit.fence_due_s) is not None and due_s <= _lease_clock_s():
             self._read_renewals()  # renewals may have arrived during a long loop iteration
-        for namespec in self.tracker.take_fenced():
+        for namespec in self.tracker.permit.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
-        due_s = self.tracker.fence_due_s
+        due_s = self.tracker.permit.fence_due_s
         if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
             self._wakeups.at(time.time() + due_s - _lease_clock_s())
         self._fence_due_s = due_s
@@ -250,7 +253,7 @@ class RunControl:
         for namespec in namespecs:
             self._check_gone(namespec)
         recent = set(namespecs)  # an update is about to add them again
-        self.tracker.drop_old_reports(lambda name: name in recent or bool(self._process(name)))
+        self.tracker.programs.drop_oldest(lambda name: name in recent or bool(self._process(name)))
 
     def _caller(self) -> Hashable:
         """Return an ID for Supervisor's current caller, to recognise the stops of an update.
@@ -336,7 +339,7 @@ class RunControl:
         instruction = self.tracker.instruction(hooks.namespec)
         if instruction.surplus_of:
             reason = f"which is above the count of {instruction.surplus_of}"
-        elif self.tracker.is_placed_by_master(hooks.namespec):
+        elif self.tracker.failover.is_placed_by_master(hooks.namespec):
             return False
         elif instruction.assigned_to:
             reason = f"which is assigned to {instruction.assigned_to}"
@@ -396,7 +399,7 @@ class RunControl:
             run = self.tracker.run(namespec)
             if run is not None and self.tracker.instruction(namespec).awaits_notify:
                 outcome = CheckOutcome.PASSED if is_ready else CheckOutcome.WITHDRAWN
-                self.tracker.record_check(namespec, run.execution_id, outcome)
+                self.tracker.health.record_check(namespec, run.execution_id, outcome)
 
         hooks.notify = NotifySocket(
             self._guard,
@@ -429,8 +432,10 @@ class RunControl:
         run = self.tracker.run(hooks.namespec)
         if run is None or not hooks.process.config.command:  # adopted, and no longer configured
             return None
-        if not self.tracker.restart_unhealthy(hooks.namespec, execution, has_worked=has_worked):
-            return self.tracker.health_restart_delay_s(hooks.namespec, execution)
+        if not self.tracker.health.restart_unhealthy(
+            hooks.namespec, execution, has_worked=has_worked
+        ):
+            return self.tracker.health.restart_delay_s(hooks.namespec, execution)
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
         self._unhealthy[hooks] = ProcessGroup(hooks.process.pid)
         self._add_descendants(self._unhealthy[hooks])
@@ -457,7 +462,7 @@ class RunControl:
         for hooks in [each for each in self._unhealthy if not each.process.pid]:
             del self._unhealthy[hooks]
             namespec = hooks.namespec
-            if self.tracker.is_health_restarting(namespec) and self.tracker.respawn(namespec):
+            if self.tracker.health.is_restarting(namespec) and self.tracker.respawn(namespec):
                 hooks.causes.is_counted_restart = True
                 text = f"restarted because {hooks.causes.cause.text}"
                 with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, text)):
@@ -473,8 +478,8 @@ class RunControl:
         namespec = hooks.namespec
         restarts = state == ProcessStates.EXITED and hooks.autorestarts(expected)
         if is_agent(hooks.process):
-            return restarts and tracker.leaving is None
-        is_restarting = tracker.is_health_restarting(namespec)
+            return restarts and tracker.conditions.leaving is None
+        is_restarting = tracker.health.is_restarting(namespec)
         match state:
             case ProcessStates.STARTING:
                 tracker.spawned(namespec)

@@ -33,9 +33,9 @@ def check_start_commands(guard: Guard, runs: RunControl, calls: PendingCalls) ->
     if hasattr(start_one, "supvisors"):
         return
     find = guard.wrap(find_hooks, None)
-    is_job_of_other_host = guard.wrap(runs.tracker.is_job_of_other_host, False)
+    is_job_of_other_host = guard.wrap(runs.tracker.failover.is_job_of_other_host, False)
     is_skipped = guard.wrap(runs.is_skipped_by_start_all, False)
-    is_placed_by_master = guard.wrap(runs.tracker.is_placed_by_master, False)
+    is_placed_by_master = guard.wrap(runs.tracker.failover.is_placed_by_master, False)
 
     @functools.wraps(start_one)  # Supervisor shows the docstring to its users
     def startProcess(self: Any, name: Any, wait: bool = True) -> Any:  # noqa: N802

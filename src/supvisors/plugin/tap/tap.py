@@ -89,7 +89,7 @@ class Tap:
         self._groups = {}
         for name, group in self._supervisord.process_groups.items():
             self._hook_group(name, group)
-        self._tracker.take_changes()  # each snapshot has all reports, and so has `reset`
+        self._tracker.programs.take_changes()  # each snapshot has all reports, and so has `reset`
         if self.ring.last:
             reports = self.run_state()["reports"]
             self.ring.append(
@@ -115,9 +115,9 @@ class Tap:
 
         Otherwise the master would try to start those programs on this host again.
         """
-        if self._tracker.leaving not in (None, self._recorded_leaving):
-            self._recorded_leaving = self._tracker.leaving
-            self.ring.append("stopping", {"mode": self._tracker.leaving})
+        if self._tracker.conditions.leaving not in (None, self._recorded_leaving):
+            self._recorded_leaving = self._tracker.conditions.leaving
+            self.ring.append("stopping", {"mode": self._tracker.conditions.leaving})
 
     def _record_reports(self) -> None:
         self._record_leaving()
@@ -130,12 +130,12 @@ class Tap:
             self._recorded()
 
     def _changed_reports(self) -> list[dict[str, Any]]:
-        return [report_to_json(report) for report in self._tracker.take_changes()]
+        return [report_to_json(report) for report in self._tracker.programs.take_changes()]
 
     def run_state(self) -> dict[str, Any]:
         """Return each program's last run, and any ongoing shutdown or reload, for a snapshot."""
-        reports = [report_to_json(report) for report in self._tracker.reports()]
-        return {"reports": reports, "leaving": self._tracker.leaving}
+        reports = [report_to_json(report) for report in self._tracker.programs.reports()]
+        return {"reports": reports, "leaving": self._tracker.conditions.leaving}
 
     def end(self) -> None:
         """Stop waking the loop, because supervisord is about to exit or reload."""
@@ -180,7 +180,7 @@ class Tap:
         self._record_leaving()
         was = hooks.record_state(state, expected, wall_ns, exit_facts, again)
         reported = hooks.reported
-        report = self._tracker.take_change(hooks.namespec)
+        report = self._tracker.programs.take_change(hooks.namespec)
         self._changed(hooks, state)
         self.ring.append(
             "event",

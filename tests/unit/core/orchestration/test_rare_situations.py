@@ -30,7 +30,7 @@ from supvisors.domain.model import (
     StartingFailureStrategy,
 )
 from supvisors.domain.runs import BY_COMMAND
-from supvisors.supervision.runs.tracker import Rejection
+from supvisors.supervision.runs.conditions import Rejection
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, S

@@ -127,7 +127,7 @@ def test_master_does_not_interfere_with_a_liveness_restart() -> None:
     runs = cluster.nodes["alpha"].tap.runs
     run = runs.run("shop:db")
     assert run is not None
-    assert runs.restart_unhealthy("shop:db", run.execution_id)
+    assert runs.health.restart_unhealthy("shop:db", run.execution_id)
     for state in (S.STOPPING, S.STOPPED, S.STARTING, S.RUNNING):
         cluster.report_states("shop:db", "alpha", state)
         cluster.seconds(2)

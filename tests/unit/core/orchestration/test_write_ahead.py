@@ -84,7 +84,7 @@ def with_expired_lease() -> ManagedCluster:
     It has not renewed beta's lease for a long time, like a master that was paused and replaced.
     """
     cluster = ManagedCluster({WEB: replace(RULE, start_sequence=0, self_fence=16)})
-    cluster.taps["beta"].runs.renew(cluster.now)
+    cluster.taps["beta"].runs.permit.renew(cluster.now)
     cluster.ask_master("start_process", WEB)
     assert f"start {WEB} at beta" in cluster.run_for(2)
     cluster.seconds(40)  # no voter confirms the master's term

@@ -27,7 +27,7 @@ def test_replayed_records_do_not_overwrite_newer_process_reports_from_a_snapshot
     assert list(reports.take_changes()) == [("shop:web", "alpha")]
     for record in missed:
         reports.apply(host, record)
-    assert reports.of("shop:web") == {"alpha": source.runs.report("shop:web")}
+    assert reports.of("shop:web") == {"alpha": source.runs.programs.report("shop:web")}
     assert not reports.has_changes
     assert not host.is_leaving
     reports.apply(host, source.leaving("shutdown"))

@@ -1,0 +1,145 @@
+"""Decides how `supervisorctl start` treats a program whose application has `failover`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.domain.runs import (
+    Instruction,
+    Phase,
+    Run,
+)
+from supvisors.supervision.runs.conditions import Rejection, StartConditions
+from supvisors.supervision.runs.programs import Program, ProgramTable
+
+#: The ends after which the master starts a service again.
+_INTERRUPTED: Final = (Phase.CRASHED, Phase.START_FAILED, Phase.STOPPED_BY_COMMAND)
+
+
+class FailoverPolicy:
+    """Keeps a manual start from duplicating a program or splitting its application.
+
+    A member learns the new host of a program only at its next tick. Until then, it must infer from
+    the ends of its own runs that the program may have left.
+    """
+
+    def __init__(
+        self, incarnation: str, programs: ProgramTable, conditions: StartConditions
+    ) -> None:
+        self._incarnation = incarnation
+        self._programs = programs
+        self._conditions = conditions
+
+    def is_placed_by_master(self, namespec: str) -> bool:
+        """Return whether `supervisorctl start` must leave the choice of a host to the master."""
+        return (
+            self._conditions.has_failover(namespec)
+            and not self._conditions.instruction(namespec).has_replicas
+            and self._conditions.obstacle(self._programs.get(namespec)) is None
+        )
+
+    def is_job_of_other_host(self, namespec: str) -> bool:
+        """Return whether the start of a group skips a job, so that not every host repeats it."""
+        instruction = self._conditions.instruction(namespec)
+        is_stopped_here = self._programs.get(namespec).local_stop is not None
+        if instruction.keeps_running or instruction.is_held or is_stopped_here:
+            return False
+        if instruction.is_sequenced and not instruction.is_service:
+            group = self._conditions.group_of(namespec)
+            held = [each.is_held for each in group if each.keeps_running]
+            if held and all(held):
+                return False  # an init job must precede the services that this command starts
+        return bool(instruction.assigned_to) and self.is_placed_by_master(namespec)
+
+    def may_ask_master(self, *, is_trusted: bool) -> bool:
+        """Return whether a caller's start can be sent to the master as a request."""
+        may_override_stops = self._conditions.instructions.may_override_stops
+        return self._conditions.has_master and is_trusted and may_override_stops
+
+    def awaits_master(self, namespec: str) -> bool:
+        """Return whether a start should wait for a master, because it may belong elsewhere.
+
+        After a reboot, for example, the saved instructions do not show a failover.
+        """
+        if self._conditions.has_master:
+            return False
+        run = self._programs.get(namespec).run
+        ran_here = run is not None and run.incarnation == self._incarnation
+        return not (ran_here and self.why_not_in_place(namespec) is None)
+
+    def awaits_location(self, namespec: str) -> bool:
+        """Return whether a start should wait until this host knows where the program belongs.
+
+        If all services have failed here, the master moves them without a command to this host.
+        """
+        if rejection := self.why_not_in_place(namespec):
+            return rejection is not Rejection.ELSEWHERE
+        unit = self._unit_of(namespec)
+        services = [each for each in unit if each.keeps_running and not each.is_held]
+        return bool(services) and all(
+            not each.is_assigned_here and self._last_phase(each.namespec) in _INTERRUPTED
+            for each in services
+        )
+
+    def why_not_in_place(self, namespec: str) -> Rejection | None:
+        """Return why this host may not start a program with `failover` by itself, or None."""
+        instruction = self._conditions.instruction(namespec)
+        if instruction.assigned_to:
+            is_known = self._conditions.has_master and not instruction.is_held
+            return Rejection.ELSEWHERE if is_known else Rejection.NOT_HOME
+        if instruction.self_fence_s:
+            return Rejection.SELF_FENCED
+        has_left = any(map(self._has_left, self._unit_of(namespec)))
+        was_here = instruction.is_assigned_here or self._programs.get(namespec).run is not None
+        return None if was_here and not has_left else Rejection.NOT_HOME
+
+    def interrupted_run(self, program: Program) -> Run | None:
+        """Return the ended run of a service that the master retries, restarts or moves."""
+        run = program.run
+        if run is None or run.phase not in _INTERRUPTED or self._conditions.leaving:
+            return None
+        instruction = self._conditions.instruction(program.namespec)
+        is_service = instruction.is_service and self._conditions.has_failover(program.namespec)
+        return run if is_service and not (instruction.assigned_to or instruction.is_held) else None
+
+    def retry_failed(self, namespec: str) -> bool:
+        """Have the master retry a failed service that may have moved; return whether it is one."""
+        program = self._programs.get(namespec)
+        run = self.interrupted_run(program)
+        if run is None or run.phase is Phase.STOPPED_BY_COMMAND:
+            return False
+        if not self.awaits_location(namespec):
+            return False
+        program.interruption = run.phase
+        self._programs.update(program, phase=Phase.STOPPED_BY_UPDATE)
+        return True
+
+    def withdraw_stop(self, namespec: str) -> bool:
+        """Undo a `supervisorctl stop` on this host; return whether there was one.
+
+        The master then starts the program again, as it does after `supervisorctl update`.
+        """
+        program = self._programs.get(namespec)
+        if program.local_stop is None or program.run is None:
+            return False
+        if self._conditions.is_stopped(program):
+            return False
+        self._programs.set_local_stop(program, None)
+        self._programs.update(program, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0)
+        return True
+
+    def _unit_of(self, namespec: str) -> list[Instruction]:
+        """Return the instructions of a program and of those that move together with it."""
+        group = self._conditions.group_of(namespec)
+        siblings = (each for each in group if each.shares_host and each.is_sequenced)
+        return [self._conditions.instruction(namespec), *siblings]
+
+    def _has_left(self, instruction: Instruction) -> bool:
+        """Return whether the master may be running a program on another host."""
+        was_taken = self._last_phase(instruction.namespec) is Phase.STOPPED_BY_COMMAND
+        is_moving = was_taken and not instruction.is_assigned_here
+        return not instruction.is_held and (is_moving or bool(instruction.assigned_to))
+
+    def _last_phase(self, namespec: str) -> Phase | None:
+        program = self._programs.get(namespec)
+        return program.interruption or (program.run.phase if program.run else None)

@@ -1,0 +1,203 @@
+"""Derives the health of a process from its checks, and limits its restarts after failures."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from supvisors.domain.runs import (
+    HOST_FAILURES_MAX,
+    STABLE_S,
+    CheckOutcome,
+    ExecutionId,
+    HealthState,
+    Instruction,
+    Phase,
+    Run,
+    hide_url_secrets,
+)
+from supvisors.supervision.runs.conditions import StartConditions
+from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, Program, ProgramTable
+
+#: The delay before each restart of an unhealthy process. There are no more within the window.
+HEALTH_RESTART_DELAYS_S: Final = (0, 1, 2, 4, 8)
+HEALTH_RESTART_WINDOW_S: Final = 600
+
+
+class HealthTracker:
+    """Applies the results of checks, counts failures, and decides on health restarts."""
+
+    def __init__(
+        self, programs: ProgramTable, conditions: StartConditions, monotonic_s: Callable[[], float]
+    ) -> None:
+        self._programs = programs
+        self._conditions = conditions
+        self._monotonic_s = monotonic_s
+
+    # --- the health state ------------------------------------------------------------------
+
+    def record_check(
+        self, namespec: str, execution: ExecutionId, outcome: CheckOutcome, reason: str = ""
+    ) -> None:
+        """Apply a result of the checks to the process that was checked, if it is still current."""
+        program = self._programs.get(namespec)
+        run = _checked_run(program, execution)
+        if run is None:
+            return
+        reason = reason[:ERROR_LENGTH_MAX]
+        health = run.health
+        is_waiting = health is not HealthState.UNHEALTHY and not self.has_passed(namespec, run)
+        match outcome:
+            case CheckOutcome.PASSED if not run.has_passed:
+                self._programs.update(program, has_passed=True)
+            case CheckOutcome.WITHDRAWN if run.has_passed:
+                self._programs.update(program, has_passed=False)
+            case CheckOutcome.PENDING if is_waiting and health is HealthState.WAITING:
+                self._programs.set_health(program, HealthState.WAITING, reason)
+            case CheckOutcome.LATE if is_waiting:
+                self._programs.set_health(program, HealthState.LATE, reason)
+            case CheckOutcome.FAILED if health in (HealthState.READY, HealthState.LATE):
+                self._programs.set_health(program, HealthState.UNHEALTHY, reason)
+            case CheckOutcome.RECOVERED if health is HealthState.UNHEALTHY:
+                self._set_not_passed(program, HealthState.LATE)
+        self.refresh(program)
+
+    def age_s(self, namespec: str) -> float:
+        """Return for how long a process has been in its current health state."""
+        return self._monotonic_s() - self._programs.get(namespec).health_since_s
+
+    def has_passed(self, namespec: str, run: Run) -> bool:
+        """Return whether the current process has passed its readiness check, or has none."""
+        return run.has_passed or not self._conditions.instruction(namespec).readiness
+
+    def refresh(self, program: Program) -> None:
+        """Derive the health of an existing process from its state, its checks and their results."""
+        run = program.run
+        if run is None:
+            return
+        has_passed = self.has_passed(program.namespec, run)
+        is_waiting = run.awaits_readiness and run.health is not HealthState.UNHEALTHY
+        if is_waiting and program.is_running and has_passed:
+            self._programs.update(program, awaits_readiness=False)
+        if not self._conditions.instruction(program.namespec).has_checks:
+            self._programs.set_health(program, HealthState.NONE)
+        elif run.health is HealthState.UNHEALTHY:
+            pass
+        elif not has_passed:
+            if run.health not in (HealthState.WAITING, HealthState.LATE):
+                self._set_not_passed(program, HealthState.WAITING)
+        elif program.is_running:
+            self._programs.set_health(program, HealthState.READY)
+        else:
+            self._programs.set_health(
+                program, HealthState.WAITING, "the process is not RUNNING yet"
+            )
+
+    def apply_instruction(self, program: Program, before: Instruction, *, is_reload: bool) -> None:
+        """Adapt an existing process to its new instruction.
+
+        Args:
+            is_reload: the rules have changed, which must not interrupt the process.
+        """
+        after = self._conditions.instruction(program.namespec)
+        if is_reload and after.readiness not in ("", before.readiness):
+            self._programs.update(program, has_passed=True)
+        elif after.readiness and not before.readiness and program.is_running:
+            # `autostart` was faster than the program's first instruction.
+            self._programs.update(program, awaits_readiness=True)
+        is_new_service = is_reload and after.counts_failures and not before.counts_failures
+        if is_new_service and len(self._recent_restarts_s(program)) >= len(HEALTH_RESTART_DELAYS_S):
+            # Otherwise the new rules would stop a process at once that was being left running.
+            self._programs.update(program, failures=HOST_FAILURES_MAX)
+        self.refresh(program)
+
+    def _set_not_passed(self, program: Program, health: HealthState) -> None:
+        check = hide_url_secrets(self._conditions.instruction(program.namespec).readiness)
+        reason = f"readiness {check} has not passed"
+        self._programs.set_health(program, health, reason[:ERROR_LENGTH_MAX])
+
+    # --- restarts --------------------------------------------------------------------------
+
+    def restart_delay_s(self, namespec: str, execution: ExecutionId) -> float | None:
+        """Return how long until an UNHEALTHY process may be restarted, or None if it may not."""
+        program = self._programs.get(namespec)
+        instruction = self._conditions.instruction(namespec)
+        run = _checked_run(program, execution)
+        if run is None or run.health is not HealthState.UNHEALTHY:
+            return None
+        if self._conditions.leaving is not None or instruction.is_disabled:
+            return None
+        recent_s = self._recent_restarts_s(program)
+        since_s = program.health_since_s
+        if instruction.counts_failures:
+            failures = _earlier_failures(program, since_s)
+            if failures < HOST_FAILURES_MAX:
+                due_s = since_s + HEALTH_RESTART_DELAYS_S[failures]
+            else:  # neither restarts nor other hosts have helped, so the check may be wrong
+                spawned_s = since_s if program.spawned_s is None else program.spawned_s
+                due_s = spawned_s + HEALTH_RESTART_WINDOW_S
+        elif len(recent_s) < len(HEALTH_RESTART_DELAYS_S):
+            due_s = since_s + HEALTH_RESTART_DELAYS_S[len(recent_s)]
+        else:
+            due_s = recent_s[0] + HEALTH_RESTART_WINDOW_S
+        return max(0.0, due_s - self._monotonic_s())
+
+    def restart_unhealthy(
+        self, namespec: str, execution: ExecutionId, *, has_worked: bool = True
+    ) -> bool:
+        """Begin to restart an UNHEALTHY process if that is due; return whether to stop it.
+
+        If `is_restarting` is still True when the process has stopped, the caller must call
+        `reaped` and `respawn`, and spawn it again. If the master must decide what follows, the run
+        ends instead.
+
+        Args:
+            has_worked: False if the process has passed no check in its whole start allowance. If
+                it was a restart, a service leaves the host instead of waiting that long again.
+        """
+        program = self._programs.get(namespec)
+        run = program.run
+        if run is None or self.restart_delay_s(namespec, execution) != 0:
+            return False
+        program.health_restarts_s = (*self._recent_restarts_s(program), self._monotonic_s())
+        self._programs.update(program, health_restarts=run.health_restarts + 1)
+        least = HOST_FAILURES_MAX if run.failures and not has_worked else 0
+        if self.count_failure(program, program.health_since_s, run.health_reason, least):
+            program.is_health_restarting = True
+        else:
+            self._programs.end(program, Phase.CRASHED, was_unhealthy=True)
+        return True
+
+    def is_restarting(self, namespec: str) -> bool:
+        """Return whether the process is being stopped only in order to be spawned again.
+
+        The caller must not pass that stop to `stop_locally`. Any real stop cancels the restart.
+        """
+        return self._programs.get(namespec).is_health_restarting
+
+    def count_failure(self, program: Program, at_s: float, error: str, least: int = 0) -> bool:
+        """Record that the process stopped working; return whether this host may restart it."""
+        instruction = self._conditions.instruction(program.namespec)
+        failures = 0
+        if instruction.counts_failures:
+            failures = max(least, _earlier_failures(program, at_s) + 1)
+        self._programs.update(program, failures=failures, error=error[:ERROR_LENGTH_MAX])
+        if failures >= HOST_FAILURES_MAX and self._conditions.has_master:
+            return False
+        return not (instruction.reports_crashes and self._conditions.is_connected())
+
+    def _recent_restarts_s(self, program: Program) -> list[float]:
+        since_s = self._monotonic_s() - HEALTH_RESTART_WINDOW_S
+        return [each for each in program.health_restarts_s if each > since_s]
+
+
+def _checked_run(program: Program, execution: ExecutionId) -> Run | None:
+    run = program.run
+    is_current = run is not None and run.health and run.execution_id == execution
+    return run if is_current and not program.is_health_restarting else None
+
+
+def _earlier_failures(program: Program, at_s: float) -> int:
+    """Return the number of consecutive failures before one at the given time."""
+    is_stable = program.spawned_s is not None and at_s >= program.spawned_s + STABLE_S
+    return 0 if program.run is None or is_stable else program.run.failures

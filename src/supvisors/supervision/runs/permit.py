@@ -1,0 +1,72 @@
+"""Ends the runs that have `self_fence` when the host's permit expires."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from dataclasses import replace
+
+from supvisors.domain.runs import (
+    Phase,
+)
+from supvisors.supervision.runs.conditions import StartConditions
+from supvisors.supervision.runs.programs import ProgramTable
+
+
+class Permit:
+    """The master's permission to run self-fenced programs, which expires unless it is renewed."""
+
+    def __init__(
+        self, programs: ProgramTable, conditions: StartConditions, monotonic_s: Callable[[], float]
+    ) -> None:
+        self._programs = programs
+        self._conditions = conditions
+        self._monotonic_s = monotonic_s
+        #: A new incarnation has no permit.
+        self._renewed_s = -math.inf
+        self._fenced: list[str] = []
+
+    def renew(self, since_s: float, arrived_s: float = math.inf) -> None:
+        """Apply a renewal from the master.
+
+        A run whose permit has already expired must still stop. A start that was issued before the
+        expiry must fail too, because the master may have replaced that run, so its ID is marked as
+        used.
+
+        Args:
+            since_s: when the host sent the heartbeat from which the renewal counts.
+            arrived_s: when the agent received the renewal, if that was earlier than now. The permit
+                has no gap merely because supervisord was too busy to read its renewals.
+        """
+        now_s = min(arrived_s, self._monotonic_s())
+        self.fence_expired(now_s)
+        fenced = (each for each in self._conditions.instructions.programs if each.self_fence_s)
+        expired = [each for each in fenced if self.has_expired(each.self_fence_s, now_s)]
+        self._renewed_s = max(self._renewed_s, min(since_s, now_s))
+        for each in expired:
+            if not self.has_expired(each.self_fence_s, now_s):
+                report = self._programs.report(each.namespec)
+                self._programs.put(replace(report, highest_run_id=report.highest_run_id + 1))
+
+    @property
+    def fence_due_s(self) -> float | None:
+        """When the first self-fenced program must stop without a renewal; None if none runs."""
+        timeouts_s = self._programs.self_fenced.values()
+        return self._renewed_s + min(timeouts_s) if timeouts_s else None
+
+    def take_fenced(self) -> list[str]:
+        """Return and clear the programs whose permit has expired, which the caller must stop."""
+        self.fence_expired(self._monotonic_s())
+        fenced = self._fenced
+        self._fenced = []
+        return fenced
+
+    def has_expired(self, self_fence_s: int, now_s: float) -> bool:
+        return now_s >= self._renewed_s + self_fence_s
+
+    def fence_expired(self, now_s: float) -> None:
+        """End the runs whose permit had expired at the given time."""
+        for namespec, self_fence_s in list(self._programs.self_fenced.items()):
+            if self.has_expired(self_fence_s, now_s):
+                self._programs.end(self._programs.get(namespec), Phase.FENCED)
+                self._fenced.append(namespec)

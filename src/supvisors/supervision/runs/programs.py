@@ -1,0 +1,219 @@
+"""The record of each program on one host, which all parts of the run tracker share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import dataclass, replace
+from typing import Any, Final, NamedTuple
+
+from supvisors.domain.runs import (
+    ACTIVE_PHASES,
+    PROGRAMS_MAX,
+    HealthState,
+    Origin,
+    Phase,
+    ProgramReport,
+    Run,
+)
+
+ERROR_LENGTH_MAX: Final = 200
+
+
+class LocalStop(NamedTuple):
+    """A stop with Supervisor's own commands. `caller` is None if its sender is unknown."""
+
+    caller: Hashable = None
+
+
+@dataclass
+class Program:
+    """The state of one program on this host. Times are in seconds, on the tracker's clock.
+
+    Attributes:
+        report: its last run and highest run ID. Only `ProgramTable` sets it.
+        generation: the highest generation of any of its runs. It ends all earlier stops.
+        local_stop: the stop that ended its last run. Only `ProgramTable` sets it.
+        interruption: how a service's last run had ended, before a local command changed its report.
+        is_autostart_over: `autostart` does not apply until its group is added again.
+        has_process, is_running: its active run has a process, and that process is RUNNING.
+        spawned_s: when its current or last process was spawned or adopted.
+        exit_phase: while it waits for `autorestart`, the phase that its last exit would give.
+        health_since_s: when it entered its health state.
+        health_restarts_s: when it was recently restarted as UNHEALTHY.
+        is_health_restarting: its unhealthy process is being stopped, and will be spawned again.
+    """
+
+    namespec: str
+    report: ProgramReport | None = None
+    generation: int = 0
+    local_stop: LocalStop | None = None
+    interruption: Phase | None = None
+    is_autostart_over: bool = False
+    has_process: bool = False
+    is_running: bool = False
+    spawned_s: float | None = None
+    exit_phase: Phase | None = None
+    health_since_s: float = 0.0
+    health_restarts_s: tuple[float, ...] = ()
+    is_health_restarting: bool = False
+
+    @property
+    def run(self) -> Run | None:
+        return self.report.run if self.report is not None else None
+
+    @property
+    def active_run(self) -> Run | None:
+        """The last run if it is starting or running, and is not being stopped."""
+        run = self.run
+        return run if run is not None and run.phase in ACTIVE_PHASES else None
+
+    @property
+    def highest_run_id(self) -> int:
+        return self.report.highest_run_id if self.report is not None else 0
+
+
+class ProgramTable:
+    """Holds the records, begins and ends their runs, and collects the reports to be published.
+
+    The two attributes spare supervisord from visiting all programs in each iteration of its loop.
+
+    Attributes:
+        self_fenced: the `self_fence_s` of each active run that has one, by namespec.
+        stops_version: changes whenever the `local_stop` of a program does.
+    """
+
+    def __init__(self, incarnation: str, monotonic_s: Callable[[], float]) -> None:
+        self._incarnation = incarnation
+        self._monotonic_s = monotonic_s
+        self._programs: dict[str, Program] = {}
+        self._changed: dict[str, None] = {}
+        #: The highest run ID of any program whose record was dropped.
+        self._dropped_run_id = 0
+        self.self_fenced: dict[str, int] = {}
+        self.stops_version = 0
+
+    def __iter__(self) -> Iterator[Program]:
+        return iter(list(self._programs.values()))
+
+    def get(self, namespec: str) -> Program:
+        """Return a program's record, or an empty one that is not added to the table."""
+        return self._programs.get(namespec) or Program(namespec)
+
+    def add(self, namespec: str) -> Program:
+        """Return a program's record, which is created if necessary."""
+        return self._programs.setdefault(namespec, self.get(namespec))
+
+    def drop_oldest(self, exists: Callable[[str], bool]) -> None:
+        """Forget the oldest removed programs, so that the reports stay within `REPORTS_MAX`.
+
+        `take_changes` returns an empty report for each. Call this when programs are removed.
+        """
+        if len(self._programs) <= PROGRAMS_MAX:
+            return
+        for program in self:
+            if (program.run and program.run.is_alive) or exists(program.namespec):
+                continue
+            self.set_local_stop(program, None)
+            self._dropped_run_id = max(self._dropped_run_id, program.highest_run_id)
+            self._changed[program.namespec] = None
+            del self._programs[program.namespec]
+            if len(self._programs) == PROGRAMS_MAX:
+                return
+
+    # --- reports ---------------------------------------------------------------------------
+
+    def report(self, namespec: str) -> ProgramReport:
+        return self.get(namespec).report or ProgramReport(namespec)
+
+    def reports(self) -> tuple[ProgramReport, ...]:
+        """Return the last run and highest run ID of each program that had a run or a command."""
+        return tuple(each.report for each in self if each.report is not None)
+
+    def take_change(self, namespec: str) -> ProgramReport | None:
+        """Return a program's last run if it has changed since it was last returned, else None."""
+        if namespec not in self._changed:
+            return None
+        del self._changed[namespec]
+        return self.report(namespec)
+
+    def take_changes(self) -> tuple[ProgramReport, ...]:
+        """Return the last run of each program that has changed, and mark these as published."""
+        changed = self._changed
+        self._changed = {}
+        return tuple(map(self.report, changed))
+
+    def load(self, report: ProgramReport) -> None:
+        """Store a report that need not be published."""
+        program = self.add(report.namespec)
+        program.report = report
+        if (run := program.active_run) is not None and run.self_fence_s:
+            self.self_fenced[report.namespec] = run.self_fence_s
+        else:
+            self.self_fenced.pop(report.namespec, None)
+
+    def put(self, report: ProgramReport) -> None:
+        """Store a report, and have `take_changes` return it."""
+        self.load(report)
+        self._changed[report.namespec] = None
+
+    # --- runs ------------------------------------------------------------------------------
+
+    def local_run(self, program: Program, origin: Origin, generation: int = 0) -> Run:
+        """Return a new run whose ID invalidates a start command that is on its way."""
+        # The master may still have a record of a dropped run, and would ignore a lower ID.
+        highest = program.highest_run_id or self._dropped_run_id
+        return Run(self._incarnation, highest + 2, origin, generation)
+
+    def begin(self, namespec: str, run: Run) -> None:
+        """Make a new run the program's last one."""
+        program = self.add(namespec)
+        program.is_autostart_over = True
+        program.interruption = None
+        program.generation = max(program.generation, run.generation)
+        self.set_local_stop(program, None)
+        if (previous := program.run) and (previous.health_restarts or previous.error):
+            run = replace(run, health_restarts=previous.health_restarts, error=previous.error)
+        self.put(ProgramReport(namespec, run.run_id, run))
+
+    def begin_successor(self, program: Program, run: Run) -> None:
+        """Begin the run with which the master would replace an ended one."""
+        successor = self.local_run(program, run.origin, run.generation)
+        self.begin(program.namespec, replace(successor, round=run.round, has_started=True))
+
+    def update(self, program: Program, **fields: Any) -> None:
+        """Change fields of the program's last run."""
+        assert program.run is not None, f"{program.namespec} has no run to update"
+        run = replace(program.run, **fields)
+        self.put(ProgramReport(program.namespec, program.highest_run_id, run))
+
+    def end(self, program: Program, phase: Phase, **fields: Any) -> bool:
+        """Set an active run to the final `phase`; return False if the program has no active run."""
+        if program.active_run is None:
+            return False
+        self.forget_process(program)
+        self.update(program, phase=phase, **fields)
+        return True
+
+    def forget_process(self, program: Program) -> None:
+        """Drop the health and the pending restart of a run that ends."""
+        program.exit_phase = None
+        program.is_health_restarting = False
+        self.reap(program)
+
+    def reap(self, program: Program) -> None:
+        """Record that the program's run has no process at the moment."""
+        program.has_process = False
+        program.is_running = False
+        self.set_health(program, HealthState.NONE)
+
+    def set_health(self, program: Program, health: HealthState, reason: str = "") -> None:
+        run = program.run
+        if run is not None and run.health is not health:
+            program.health_since_s = self._monotonic_s()
+        if run is not None and (run.health is not health or run.health_reason != reason):
+            self.update(program, health=health, health_reason=reason)
+
+    def set_local_stop(self, program: Program, stop: LocalStop | None) -> None:
+        if stop is not program.local_stop:
+            program.local_stop = stop
+            self.stops_version += 1
