@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.orchestration.permits import HostLeases
+from supvisors.core.orchestration.permits import HostPermits
 from supvisors.domain.model import Topology
 from tests.support.checker.history import Ending, Run
 from tests.support.sim.faults import NAMES, Fault
@@ -57,7 +57,7 @@ def test_program_survives_a_change_of_master(topology: Topology, host: str) -> N
 
 
 @LONG
-def test_master_that_is_elected_during_the_partition_waits_for_the_whole_lease() -> None:
+def test_master_that_is_elected_during_the_partition_waits_for_the_whole_permit() -> None:
     partition = Fault(30.0, "cut off", ("gamma",), 90.0)
     world = cluster(MESH, "gamma", partition, Fault(36.0, "restart all agents", (), 1.0))
     assert endings(world) == [("gamma", Ending.FENCED), ("beta", None)]
@@ -69,7 +69,7 @@ def deposed_master() -> World:
     return cluster(STAR, "delta", *(Fault(30.0, "cut", pair, 70.0) for pair in cuts))
 
 
-def test_master_without_a_majority_renews_no_lease() -> None:
+def test_master_without_a_majority_renews_no_permit() -> None:
     assert endings(deposed_master()) == [("delta", Ending.FENCED), ("gamma", None)]
 
 
@@ -82,17 +82,17 @@ def first_runs(*, is_fenced: bool = True) -> list[Run]:
     return world.history.runs
 
 
-def test_no_lease_is_renewed_without_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_permit_is_renewed_without_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
     """The master still receives the voters' heartbeats, so it does not step down."""
     assert len(first_runs()) == 1
-    monkeypatch.setattr(HostLeases, "_acknowledge", lambda *_: None)
+    monkeypatch.setattr(HostPermits, "_acknowledge", lambda *_: None)
     assert first_runs() == []
 
 
-def test_cluster_without_self_fence_sends_nothing_about_leases(
+def test_cluster_without_self_fence_sends_nothing_about_permits(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.delattr(HostLeases, "_begin_round")
+    monkeypatch.delattr(HostPermits, "_begin_round")
     monkeypatch.delattr(PeerCalls, "renew")
     assert [run.host for run in first_runs(is_fenced=False)] == ["alpha"]
 

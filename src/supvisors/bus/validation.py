@@ -172,7 +172,7 @@ def check_call(call: Call) -> None:
     if call.action in ("restart", "shutdown") and call.leader is None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
     if call.action in ("confirm", "renew") and call.leader is None:
-        raise InvalidValueError("a call about a lease must come from the master")
+        raise InvalidValueError("a call about a permit must come from the master")
     if call.request is not None:
         _check_request(call.request)
         _check_documents(call.request)

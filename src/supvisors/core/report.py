@@ -153,7 +153,7 @@ class SelfReport:
             is_departing=store.is_departing,
             is_starting=self._coordinator.is_starting,
             removed=self._coordinator.enrolment.notified if leads else (),
-            lease_s=self._orchestrator.lease_s,
+            permit_s=self._orchestrator.permit_s,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,

@@ -74,7 +74,7 @@ class Phase(StrEnum):
     STOPPED_BY_UPDATE = "stopped_by_update"
     #: By an orderly shutdown of supervisord.
     SUPERVISORD_EXITED = "supervisord_exited"
-    #: The plugin stopped it because the host's lease had expired (`self_fence`).
+    #: The plugin stopped it because the host's permit had expired (`self_fence`).
     FENCED = "fenced"
 
     #: The run is assigned, but its host has not reported it yet.
@@ -107,7 +107,7 @@ class CauseCode(StrEnum):
     HOST_LOST = "host_lost"
     #: A supervisord or the cluster was shut down.
     SHUTDOWN = "shutdown"
-    #: A host has lost contact with the master, and its lease has expired.
+    #: A host has lost contact with the master, and its permit has expired.
     SELF_FENCE = "self_fence"
     #: The program ran on more than one host.
     CONFLICT = "conflict"
@@ -288,7 +288,7 @@ class RunCommand:
     - It names the current incarnation, and `run_id` exceeds `highest_run_id`.
     - No run of the program is alive, and supervisord is not shutting down or reloading.
     - The program is not disabled, and `generation` exceeds `Instruction.stopped_at`.
-    - If `self_fence_s` is above 0, it equals that of the instruction, and the host has a lease.
+    - If `self_fence_s` is above 0, it equals that of the instruction, and the host has a permit.
 
     Commands may therefore be late, lost or repeated.
 

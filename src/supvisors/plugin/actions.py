@@ -82,7 +82,7 @@ class SupervisorActions:
 
         A request is rejected after its deadline `until_ns`, on the clock of `monotonic_ns`. This
         keeps a supervisord that was suspended from executing stale commands when it resumes.
-        A renewal of the lease is never stale, because it applies as of the time when it was sent.
+        A renewal of the permit is never stale, because it applies as of the time when it was sent.
 
         Returns:
             `{"type": "done", "id": …}`. A failure adds `fault` (a name in Supervisor's `Faults`)

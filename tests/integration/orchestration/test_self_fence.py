@@ -78,7 +78,7 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
     scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
 
 
-def test_busy_supervisord_keeps_a_program_whose_lease_its_agent_has_kept_renewing(
+def test_busy_supervisord_keeps_a_program_whose_permit_its_agent_has_kept_renewing(
     scenario: Scenario,
 ) -> None:
     scenario.start(Program(DB, "gamma", self_fence_s=6), Program("batch:job", "gamma", 0))
@@ -87,7 +87,7 @@ def test_busy_supervisord_keeps_a_program_whose_lease_its_agent_has_kept_renewin
     hold.touch()
     scenario.supvisors("alpha").start_process("CONFIG", "batch:job", "", False)
     scenario.wait(hold.with_suffix(".spawning").exists, "supervisord is blocked")
-    pause(8.0)  # longer than the lease
+    pause(8.0)  # longer than the permit
     hold.unlink()
     scenario.wait_running("batch:job")
     scenario.assert_never(lambda: scenario.recorded("stopping", DB), "it is not fenced", 3.0)
@@ -116,7 +116,7 @@ def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_progr
     scenario.wait_recorded("started", DB, 2)
     reload(SELF_FENCE_S, 0)
     longer_s = SELF_FENCE_S + 4
-    scenario.assert_never(lambda: scenario.starts(DB) > 2, "the lease is still renewed", longer_s)
+    scenario.assert_never(lambda: scenario.starts(DB) > 2, "the permit is still renewed", longer_s)
     host = scenario.wait_running(DB)
     scenario.hosts.kill_host(host)
     wait_explained(f"it has certainly stopped there, because self_fence is {SELF_FENCE_S} s (")
@@ -173,7 +173,7 @@ def partition_once(scenario: Scenario, host: str, fault: str, rng: Random) -> No
         scenario.stop_agents(host)
     elif fault == "frozen agent":
         scenario.hosts.signal_agent(host, signal.SIGSTOP)
-    if fault == "brief partition":  # it ends near the expiry of the lease or of the master's wait
+    if fault == "brief partition":  # it ends near the expiry of the permit or of the master's wait
         pause(rng.uniform(0.6, 1.5) * SELF_FENCE_S)
     else:
         wait_replaced(scenario, host)

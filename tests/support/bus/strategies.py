@@ -194,7 +194,7 @@ _heartbeats = st.builds(
     grace_s=_counts,
     ending=st.none() | _endings,
     table_batch=_counts,
-    lease_s=st.integers(0, SELF_FENCE_MAX_S),
+    permit_s=st.integers(0, SELF_FENCE_MAX_S),
     machine=st.none() | _machines,
 )
 

@@ -42,7 +42,7 @@ from tests.support.sim.workload import Key, Workload
 S = ProcessState
 
 #: The ring buffer is small, so that an absent agent sometimes misses records.
-LEASE_POLL_S: Final = 0.1
+PERMIT_POLL_S: Final = 0.1
 RING_LENGTH: Final = 40
 STARTSECS_S: Final = 1.0
 RETRIES: Final = 2
@@ -124,7 +124,7 @@ class Supervisord:
         for namespec, run in orphans.items():
             self.runs.adopt(namespec, run)
         self._updates = 0
-        self._is_watching_lease = False
+        self._is_watching_permit = False
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
         self._rng = rng
@@ -256,7 +256,7 @@ class Supervisord:
     ) -> str:
         """Perform an agent's `start`, `stop` or `cancel`; return the fault, '' for none."""
         fault = self._execute(action, key, cause, run)
-        self._watch_lease()
+        self._watch_permit()
         self._publish_reports()
         return fault
 
@@ -311,22 +311,22 @@ class Supervisord:
         """Perform an agent's `renew`, which the orphan keeper ignores."""
         if not self.is_dead:
             self.runs.permit.renew(since_s)
-            self._watch_lease()
+            self._watch_permit()
             self._publish_reports()
 
-    def _watch_lease(self) -> None:
-        """Stop the fenced programs, and keep checking while any run depends on the lease."""
+    def _watch_permit(self) -> None:
+        """Stop the fenced programs, and keep checking while any run depends on the permit."""
         for name in self.runs.permit.take_fenced():
             group, _, process = name.partition(":")
             self._stop_process((group, process), BY_SELF_FENCE, Ending.FENCED)
 
         def check_again() -> None:
-            self._is_watching_lease = False
-            self._watch_lease()
+            self._is_watching_permit = False
+            self._watch_permit()
 
-        if self.runs.permit.fence_due_s is not None and not self._is_watching_lease:
-            self._is_watching_lease = True
-            self._schedule(LEASE_POLL_S, check_again)
+        if self.runs.permit.fence_due_s is not None and not self._is_watching_permit:
+            self._is_watching_permit = True
+            self._schedule(PERMIT_POLL_S, check_again)
 
     def _autostart(self, key: Key) -> None:
         is_possible = key in self._programs and not self.is_dead
@@ -532,10 +532,10 @@ class Supervisord:
         """Die without stopping the programs. The agent reports those that no longer run."""
         self.is_dead = True
         if self.runs.permit.fence_due_s is not None:
-            reports = self.runs.programs.reports()  # the orphan keeper's tracker has no lease
+            reports = self.runs.programs.reports()  # the orphan keeper's tracker has no permit
             self.runs = self.tap.runs = RunTracker(self.tap.boot, self._wall_ns)
             self.runs.restore(reports)
-            self._watch_lease()
+            self._watch_permit()
         for key, info in list(self.tap.known.items()):
             if info.state is S.STARTING:
                 self._runs(key)
@@ -553,7 +553,7 @@ class Supervisord:
                 self._schedule_stopped(key)
             elif info.state is S.RUNNING:
                 self._schedule_exit(key)
-        self._watch_lease()
+        self._watch_permit()
 
     @property
     def idle(self) -> bool:

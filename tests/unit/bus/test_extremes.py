@@ -122,7 +122,7 @@ def samples() -> list[Any]:
         roster=(0, 0),
         endpoint=("localhost", 7000),
         ending=ClusterStop("restart", Cause(1, request=f"{NAME}#1")),
-        lease_s=10,
+        permit_s=10,
     )
     command = RunCommand(cluster.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)

@@ -83,9 +83,9 @@ def test_excessive_grace_period_or_call_timeout_is_rejected() -> None:
     assert member.dropped == {TOO_FAR: 2}
 
 
-def test_a_lease_longer_than_any_self_fence_is_rejected() -> None:
+def test_a_permit_longer_than_any_self_fence_is_rejected() -> None:
     member = Member(0)
-    member.heartbeat(lease_s=SELF_FENCE_MAX_S + 1)
+    member.heartbeat(permit_s=SELF_FENCE_MAX_S + 1)
     assert sum(member.dropped.values()) == 1
 
 

@@ -1,4 +1,4 @@
-"""The rules by which a host runs self-fenced programs under its lease."""
+"""The rules by which a host runs self-fenced programs under its permit."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ class Host:
         return run.phase if run is not None else None
 
 
-def test_self_fenced_program_is_started_only_by_the_master_and_only_with_a_lease() -> None:
+def test_self_fenced_program_is_started_only_by_the_master_and_only_with_a_permit() -> None:
     host = Host()
-    assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_LEASE
+    assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_PERMIT
     host.runs.permit.renew(80.0)
-    assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_LEASE
+    assert host.runs.start_by_command(DB, host.command()) is Rejection.NO_PERMIT
     host.runs.permit.renew(99.0)
     assert host.runs.autostart(DB) is Rejection.SELF_FENCED
     assert host.runs.start_manually(DB) is Rejection.SELF_FENCED
@@ -47,7 +47,7 @@ def test_self_fenced_program_is_started_only_by_the_master_and_only_with_a_lease
     assert host.runs.start_by_command(DB, host.command()) is None
 
 
-def test_lease_duration_is_measured_from_the_latest_acknowledged_heartbeat() -> None:
+def test_permit_duration_is_measured_from_the_latest_acknowledged_heartbeat() -> None:
     host = Host().running()
     host.now_s = 110.0
     host.runs.permit.renew(105.0)
@@ -63,7 +63,7 @@ def test_lease_duration_is_measured_from_the_latest_acknowledged_heartbeat() -> 
     )
 
 
-def test_program_is_still_self_fenced_if_the_lease_is_renewed_after_it_expired() -> None:
+def test_program_is_still_self_fenced_if_the_permit_is_renewed_after_it_expired() -> None:
     host = Host().running()
     host.now_s = 200.0
     host.runs.permit.renew(199.0)
@@ -77,7 +77,7 @@ def test_renewals_that_waited_for_a_busy_supervisord_count_from_their_arrival() 
     host.runs.permit.renew(129.0, arrived_s=130.0)
     assert host.runs.permit.take_fenced() == []
     host.now_s = 160.0
-    host.runs.permit.renew(148.0, arrived_s=149.0)  # the lease ended at that moment
+    host.runs.permit.renew(148.0, arrived_s=149.0)  # the permit ended at that moment
     assert host.runs.permit.take_fenced() == [DB]
 
 
@@ -92,7 +92,7 @@ def test_autorestart_of_another_program_does_not_fence_before_the_renewals_are_r
     assert host.runs.permit.take_fenced() == []
 
 
-def test_start_command_sent_before_the_lease_expired_is_rejected_under_the_next_lease() -> None:
+def test_start_command_sent_before_the_permit_expired_is_rejected_under_the_next_permit() -> None:
     host = Host()
     host.runs.permit.renew(99.0)
     delayed = host.command()
@@ -104,7 +104,7 @@ def test_start_command_sent_before_the_lease_expired_is_rejected_under_the_next_
     assert host.runs.start_by_command(DB, current) is None
 
 
-def test_autorestart_needs_the_lease() -> None:
+def test_autorestart_needs_the_permit() -> None:
     host = Host().running()
     assert host.runs.exited(DB, is_expected=False, autorestarts=True)
     assert host.runs.respawn(DB)

@@ -297,7 +297,7 @@ def check_rules_files(
     if reading is not None:
         mismatches = lint_rules(rules, reading.processes, reading.indexes, names)
         errors += (
-            *_autostarted_without_lease(reading, rules),
+            *_autostarted_without_permit(reading, rules),
             *health_check_errors(reading, rules),
         )
         warnings += in_file_order((*mismatches, *found.warnings))
@@ -306,7 +306,9 @@ def check_rules_files(
     return RulesFindings(None if errors else rules, errors, warnings)
 
 
-def _autostarted_without_lease(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
+def _autostarted_without_permit(
+    reading: ParsedConf, rules: ClusterRules
+) -> Iterator[ConfigProblem]:
     for (section, group), names in reading.autostarted.items():
         is_fenced = any(rules.process(group, name).self_fence for name in names)
         if is_fenced and not rules.application(group).failover:

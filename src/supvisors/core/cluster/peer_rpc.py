@@ -215,9 +215,9 @@ class PeerCalls:
         self._outbox.emit(SendCall(address.name, call))
 
     def renew(self, address: Address, leader: Vote, agent_boot: str, heartbeat: int) -> None:
-        """Renew a host's lease on its self-fencing programs, which it stops if the lease expires.
+        """Renew a host's permit on its self-fencing programs, which it stops if the permit expires.
 
-        The lease counts from the time at which the host sent the heartbeat number `heartbeat`. The
+        The permit counts from the time at which the host sent the heartbeat number `heartbeat`. The
         call is sent only once, because a retry could refer to a later heartbeat.
         """
         call = Call(self.new_id(), "renew", "", "", leader, agent_boot, heartbeat, TIMEOUT_S)

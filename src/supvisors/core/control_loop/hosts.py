@@ -36,7 +36,7 @@ class Hosts:
     Attributes:
         by_name: the `Host` objects, which are replaced as the hosts change.
         in_transition: the hosts whose state can change through the passing of time alone.
-        renewed_s: when this agent last renewed the lease of each host that has had one.
+        renewed_s: when this agent last renewed the permit of each host that has had one.
     """
 
     def __init__(

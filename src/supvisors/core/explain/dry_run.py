@@ -277,7 +277,7 @@ class _Simulation:
         self.hosts = {
             name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
         }
-        # Only a master has `elected_s`, without which no lease would ever expire.
+        # Only a master has `elected_s`, without which no permit would ever expire.
         self._cluster = replace(
             cluster, hosts=self.hosts, pending=_UNTHROTTLED, elected_s=cluster.now_s
         )

@@ -169,10 +169,10 @@ class Views:
         return outcome if is_in_sequence else replace(outcome, status=outcome.own_status)
 
     def show_fenced_runs(self, slot: Slot) -> None:
-        """Show a `self_fence` program as FATAL once the lease of its silent host has expired.
+        """Show a `self_fence` program as FATAL once the permit of its silent host has expired.
 
         The host has stopped the run but cannot report that. The run and its replacement would
-        otherwise appear to be in conflict. Only a committed assignment proves that the lease has
+        otherwise appear to be in conflict. Only a committed assignment proves that the permit has
         expired, because a former master does not know the renewals of its successor.
         """
         assignment = self._slots.committed_assignment(slot.key)
@@ -185,7 +185,7 @@ class Views:
                 continue
             is_latest = run.address not in slot.reports or slot.reported(run) is not None
             if is_latest and self.cluster().host(run.address).state is not HostState.REPORTING:
-                why = f"self_fence: the lease of {run.address} has expired"
+                why = f"self_fence: the permit of {run.address} has expired"
                 at_ns = self._clock.wall_ns
                 lost = LostHostState(
                     ProcessState.FATAL,

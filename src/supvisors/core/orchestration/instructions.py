@@ -103,15 +103,15 @@ class HostInstructions:
         self._to_stop: dict[str, None] = {}
         self._stop_calls: set[str] = set()
         self._retries: deque[tuple[float, str]] = deque()
-        self._leases_s: dict[str, int] = {}
+        self._permits_s: dict[str, int] = {}
 
     @property
-    def lease_s(self) -> int:
+    def permit_s(self) -> int:
         """The shortest `self_fence` timeout of the local programs, or 0 if none has one.
 
         A program with this timeout is stopped when its host loses contact with the master.
         """
-        return min(self._leases_s.values(), default=0)
+        return min(self._permits_s.values(), default=0)
 
     def advance(self) -> None:
         """Send changed program settings to the plugin, and stop programs that must not run."""
@@ -190,11 +190,11 @@ class HostInstructions:
         else:
             self._local_programs.pop(name, None)
         self._set(name, self._of_program(name))
-        self._update_lease(name)
+        self._update_permit(name)
         if self._run_to_stop(name) is not None:
             self._to_stop[name] = None
 
-    def _update_lease(self, namespec: str) -> None:
+    def _update_permit(self, namespec: str) -> None:
         instruction = self._instructions.get(namespec)
         report = self._reports.of_host(self._local.name).get(namespec)
         run = report.run if report is not None else None
@@ -204,9 +204,9 @@ class HostInstructions:
             run.self_fence_s if run is not None and run.is_alive else 0,
         )
         if any(times_s):
-            self._leases_s[namespec] = min(filter(None, times_s))
+            self._permits_s[namespec] = min(filter(None, times_s))
         else:
-            self._leases_s.pop(namespec, None)
+            self._permits_s.pop(namespec, None)
 
     def _set(self, name: str, instruction: Instruction | None) -> None:
         if instruction == self._instructions.get(name):

@@ -34,7 +34,7 @@ from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.cleanup import Cleanup
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.instructions import HostInstructions
-from supvisors.core.orchestration.permits import HostLeases
+from supvisors.core.orchestration.permits import HostPermits
 from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.system_stop import SystemStop, ending_after
 from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_record
@@ -118,7 +118,7 @@ class Orchestrator:
         self._to_scale: set[str] = set()
         self._cleanup = Cleanup(shared, self._table, self.desired)
         self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
-        self._leases = HostLeases(shared, coordinator, self._hosts)
+        self._permits = HostPermits(shared, coordinator, self._hosts)
         hosts = self._hosts.by_name
         self.slots = Slots(
             shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
@@ -171,12 +171,12 @@ class Orchestrator:
         return min((at_s for at_s in dues_s if at_s is not None), default=None)
 
     @property
-    def lease_s(self) -> int:
+    def permit_s(self) -> int:
         """The shortest `self_fence` timeout of the local programs, or 0 if none has one.
 
         A program with this timeout is stopped when its host loses contact with the master.
         """
-        return self._instructions.lease_s
+        return self._instructions.permit_s
 
     # --- operators and peers ---------------------------------------------------------------
 
@@ -193,7 +193,7 @@ class Orchestrator:
 
     def serve(self, call: Call) -> None:
         """Pass a peer's validated call to the component that handles its action."""
-        if not self._exchange.handle_call(call) and not self._leases.handle_call(call):
+        if not self._exchange.handle_call(call) and not self._permits.handle_call(call):
             self._forwarder.serve(call)
 
     def respond(self) -> None:
@@ -446,10 +446,10 @@ class Orchestrator:
         else:
             self.control_loop.mark_application(record.name)
 
-    def _lease_s_of(self, address: Address) -> int:
+    def _permit_s_of(self, address: Address) -> int:
         if address is self._shared.addresses.local:
-            return self.lease_s
-        return address.heartbeat.lease_s if address.heartbeat is not None else 0
+            return self.permit_s
+        return address.heartbeat.permit_s if address.heartbeat is not None else 0
 
     def _refresh_hosts(self, *, is_tick: bool) -> None:
         addresses = self._shared.addresses
@@ -464,12 +464,12 @@ class Orchestrator:
             self._epoch = self._leadership.followed_vote
             changed = addresses.all
         for name in self._hosts.forget_removed():
-            self._leases.forget(name)
+            self._permits.forget(name)
             self._coordinator.holders.release(name)
             self.control_loop.mark_host(name)
         examined = addresses.of(changed & addresses.all)
         for address in examined:
-            self._leases.handle_lease_request(address, self._lease_s_of(address))
+            self._permits.handle_permit_request(address, self._permit_s_of(address))
             labels = self._hosts.get(address.name).labels
             if self._hosts.refresh(address):
                 if labels != self._hosts.get(address.name).labels:
@@ -502,8 +502,8 @@ class Orchestrator:
         if is_tick:
             self._send_later_rules()
         self._refresh_hosts(is_tick=is_tick)
-        self._leases.advance(is_tick=is_tick)
-        self.slots.elected_s = self._leases.elected_s
+        self._permits.advance(is_tick=is_tick)
+        self.slots.elected_s = self._permits.elected_s
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         acts = leads and may_act and self._table.is_writable and self._take_over()
         self._reconcile_as(may_act=acts)

@@ -1,13 +1,13 @@
-"""Grants hosts the leases that they need to run programs with `self_fence`.
+"""Grants hosts the permits that they need to run programs with `self_fence`.
 
-A host stops such programs when its lease expires. See docs/self-fencing.md.
+A host stops such programs when its permit expires. See docs/self-fencing.md.
 
-A renewal names a heartbeat of the host, and the lease counts from the sending of that heartbeat.
+A renewal names a heartbeat of the host, and the permit counts from the sending of that heartbeat.
 The master sends it only after a majority of the voters has acknowledged its epoch since it received
 the heartbeat. Every later master needs a promise from one of those voters, so it takes office after
 the heartbeat was sent. It can therefore count from its own election without knowing the renewals.
 
-Only hosts that ask for a lease get one, so a cluster without `self_fence` sends nothing.
+Only hosts that ask for a permit get one, so a cluster without `self_fence` sends nothing.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 
-#: How often a lease is renewed within the host's shortest `self_fence`; at most once per tick.
-RENEWALS_PER_LEASE: Final = 8
+#: How often a permit is renewed within the host's shortest `self_fence`; at most once per tick.
+RENEWALS_PER_PERMIT: Final = 8
 #: The unconfirmed rounds that are kept.
 ROUNDS_MAX: Final = 8
 
 
 @dataclass(slots=True)
 class _Round:
-    """A batch of lease renewals that waits until the voters confirm that this agent is master.
+    """A batch of permit renewals that waits until the voters confirm that this agent is master.
 
     Attributes:
         heartbeats: for each host, its agent's incarnation and the number of its latest heartbeat.
@@ -46,8 +46,8 @@ class _Round:
     acknowledged: AddressSet = NO_ADDRESSES
 
 
-class HostLeases:
-    """Renews the leases without which hosts must stop their `self_fence` programs.
+class HostPermits:
+    """Renews the permits without which hosts must stop their `self_fence` programs.
 
     The master sends the renewals, and each host passes its own on to its supervisord.
 
@@ -64,29 +64,29 @@ class HostLeases:
         self._calls = coordinator.calls
         self._hosts = hosts
         self._epoch: Vote | None = None
-        #: The shortest `self_fence` of each host that needs a lease.
+        #: The shortest `self_fence` of each host that needs a permit.
         self._requests_s: dict[Address, int] = {}
         self._has_new_request = False
         self._rounds: deque[_Round] = deque(maxlen=ROUNDS_MAX)
         self.elected_s: float | None = None
 
-    def handle_lease_request(self, host: Address, lease_s: int) -> None:
-        """Record the lease duration that a host needs, in seconds; 0 means no lease."""
-        if not lease_s:
+    def handle_permit_request(self, host: Address, permit_s: int) -> None:
+        """Record the permit duration that a host needs, in seconds; 0 means no permit."""
+        if not permit_s:
             self._requests_s.pop(host, None)
-        elif self._requests_s.get(host) != lease_s:
-            self._requests_s[host] = lease_s
+        elif self._requests_s.get(host) != permit_s:
+            self._requests_s[host] = permit_s
             self._has_new_request = True
 
     def forget(self, name: str) -> None:
-        """Forget a host that has left the cluster. Its lease may still be running."""
+        """Forget a host that has left the cluster. Its permit may still be running."""
         self._requests_s = {h: s for h, s in self._requests_s.items() if h.name != name}
         renewed_s = self._hosts.renewed_s.pop(name, NEVER)
         if self.elected_s is not None:
             self.elected_s = max(self.elected_s, renewed_s)
 
     def handle_call(self, call: Call) -> bool:
-        """Handle the master's call to renew this host's lease, or to confirm the master's term.
+        """Handle the master's call to renew this host's permit, or to confirm the master's term.
 
         Return False for any other call.
         """
@@ -102,7 +102,7 @@ class HostLeases:
         return True
 
     def advance(self, *, is_tick: bool) -> None:
-        """As the master, renew the hosts' leases once the voters have confirmed its term.
+        """As the master, renew the hosts' permits once the voters have confirmed its term.
 
         A new request for that confirmation is sent whenever a renewal is due.
         """
@@ -130,8 +130,8 @@ class HostLeases:
         now_s = self._clock.now
         heartbeats = {
             host: (host.incarnation, host.heartbeat.number if host.heartbeat is not None else 0)
-            for host, lease_s in self._requests_s.items()
-            if now_s >= self._hosts.renewed_s.get(host.name, NEVER) + lease_s / RENEWALS_PER_LEASE
+            for host, permit_s in self._requests_s.items()
+            if now_s >= self._hosts.renewed_s.get(host.name, NEVER) + permit_s / RENEWALS_PER_PERMIT
             and self._is_reporting(host)
         }
         if not heartbeats:
@@ -172,7 +172,7 @@ class HostLeases:
     def _renew(self, epoch: Vote, round_: _Round) -> None:
         for host, heartbeat in round_.heartbeats.items():
             if not self._is_reporting(host):
-                continue  # `reconcile()` is already counting down its lease
+                continue  # `reconcile()` is already counting down its permit
             self._hosts.renewed_s[host.name] = self._clock.now
             if host is self._local:
                 self._renew_locally(round_.began_s)

@@ -25,7 +25,7 @@ PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
 #: A counter or a timestamp.
 Count = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
 PublishedCount = Annotated[int, Meta(ge=0, le=PUBLISHED_MAX)]
-LeaseSeconds = Annotated[int, Meta(ge=0, le=SELF_FENCE_MAX_S)]
+PermitSeconds = Annotated[int, Meta(ge=0, le=SELF_FENCE_MAX_S)]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_LENGTH_MAX)]
 NameOrEmpty = Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
 Text = Annotated[str, Meta(max_length=PEER_TEXT_LENGTH_MAX)]

@@ -10,9 +10,9 @@ from supvisors.core.protocol.limits import (
     Count,
     EncodedHosts,
     Labels,
-    LeaseSeconds,
     Name,
     NameOrEmpty,
+    PermitSeconds,
     PublishedCount,
     Text,
 )
@@ -257,7 +257,7 @@ class Heartbeat:
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
         removed: from the master, some removed hosts: the latest ones, and those that still send.
         is_starting: it is a director of members, and is still loading the hosts' processes.
-        lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
+        permit_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no permit.
         machine: the supervisord that it serves, and where that runs.
         labels: its option `labels`.
         is_rejected: a director that it cannot reach reports that it was removed from the cluster.
@@ -295,7 +295,7 @@ class Heartbeat:
     directors_stamp: Count = 0
     directors: DirectorRecord | None = None
     is_departing: bool = False
-    lease_s: LeaseSeconds = 0
+    permit_s: PermitSeconds = 0
     is_starting: bool = False
     machine: Machine | None = None
     removed: tuple[Name, ...] = ()

@@ -60,7 +60,7 @@ class Host:
         loading: the expected loading of its live and pending runs and of reservations, in percent.
         runs: the number of managed runs and reservations that `loading` covers.
         pending: the number of its pending runs.
-        renewed_s: unless it reports, when this agent last renewed its lease; otherwise 0.
+        renewed_s: unless it reports, when this agent last renewed its permit; otherwise 0.
         node: its host string in the roster, or '' if that equals its name.
         labels: its option `labels`. They only explain why it is not among a slot's candidates.
         is_shutting_down: its supervisord is stopping all programs in order to exit.
@@ -109,7 +109,7 @@ class Cluster:
         ending: the command that restarts or shuts down the cluster, or None.
         conciliation_strategy: None if the option is not set.
         rules_at: the timestamp of the stored rules, or 0. Earlier failures have a lower `ended_at`.
-        elected_s: when the caller took office as master, or None if it is not in office. No lease
+        elected_s: when the caller took office as master, or None if it is not in office. No permit
             counts from a later time, except by `Host.renewed_s`.
     """
 

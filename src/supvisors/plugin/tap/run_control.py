@@ -73,8 +73,8 @@ _REJECTIONS: Final = {
         "ask the master. Hint: run 'supvisors start {0}' on a director. Without a master, start it "
         "on the host that last ran it, or run 'supvisors start {0} --here'"
     ),
-    Rejection.NO_LEASE: (
-        "{0} has self_fence in the rules, and this host has no lease yet. Hint: if this lasts, "
+    Rejection.NO_PERMIT: (
+        "{0} has self_fence in the rules, and this host has no permit yet. Hint: if this lasts, "
         "check that the master reaches a majority of the directors"
     ),
     Rejection.OTHER_RULES: (
@@ -106,7 +106,7 @@ class RunControl:
 
     Args:
         is_connected: returns whether the agent is connected.
-        read_renewals: applies the renewals of the lease that the agent has sent.
+        read_renewals: applies the renewals of the permit that the agent has sent.
         notify_directory: returns the directory for notify sockets, or '' if there is none.
         on_trigger: called with the namespec of a process whose watchdog must be evaluated now.
     """
@@ -120,7 +120,7 @@ class RunControl:
         notify_directory: Callable[[], str],
         on_trigger: Callable[[str], None],
     ) -> None:
-        self.tracker = RunTracker(incarnation, time.time_ns, is_connected, _lease_clock_s)
+        self.tracker = RunTracker(incarnation, time.time_ns, is_connected, _permit_clock_s)
         self.files = RunFiles(guard)
         self._guard = guard
         self._supervisord: Any = None
@@ -202,17 +202,17 @@ class RunControl:
         self.files.save_stops(self.tracker.local_stops())
 
     def _fence(self) -> None:
-        """Stop the `self_fence` programs whose permission from the master (lease) has expired.
+        """Stop the `self_fence` programs whose permit from the master has expired.
 
         Also schedule a wake-up of the loop for the next expiry.
         """
-        if (due_s := self.tracker.permit.fence_due_s) is not None and due_s <= _lease_clock_s():
+        if (due_s := self.tracker.permit.fence_due_s) is not None and due_s <= _permit_clock_s():
             self._read_renewals()  # renewals may have arrived during a long loop iteration
         for namespec in self.tracker.permit.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
         due_s = self.tracker.permit.fence_due_s
         if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
-            self._wakeups.at(time.time() + due_s - _lease_clock_s())
+            self._wakeups.at(time.time() + due_s - _permit_clock_s())
         self._fence_due_s = due_s
 
     def _stop_fenced(self, namespec: str) -> None:
@@ -228,7 +228,7 @@ class RunControl:
                 process.stop()
         self._guard.log(
             "warn",
-            f"stopping {namespec}, because it has self_fence and this host has no lease from the "
+            f"stopping {namespec}, because it has self_fence and this host has no permit from the "
             "master. Hint: check the agent and the network of this host",
         )
 
@@ -404,7 +404,7 @@ class RunControl:
         hooks.notify = NotifySocket(
             self._guard,
             instruction.watchdog_s,
-            _lease_clock_s,
+            _permit_clock_s,
             on_readiness,
             lambda: self._on_trigger(namespec),
         )
@@ -601,5 +601,5 @@ class RunControl:
             self._wakeups.at(time.time() + GROUP_POLL_S)
 
 
-def _lease_clock_s() -> float:
+def _permit_clock_s() -> float:
     return monotonic_ns() / 1e9

@@ -33,7 +33,7 @@ class Rejection(Enum):
     ELSEWHERE = auto()
     #: The program has `failover`, and a start here could duplicate it or split its application.
     NOT_HOME = auto()
-    NO_LEASE = auto()
+    NO_PERMIT = auto()
     #: The master's `self_fence` differs from this host's.
     OTHER_RULES = auto()
 

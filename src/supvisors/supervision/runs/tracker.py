@@ -124,7 +124,7 @@ class RunTracker:
         if self_fence_s not in (0, instruction.self_fence_s):
             return Rejection.OTHER_RULES
         if self_fence_s and self.permit.has_expired(self_fence_s, self._monotonic_s()):
-            return Rejection.NO_LEASE
+            return Rejection.NO_PERMIT
         run = Run(
             self.incarnation,
             command.run_id,

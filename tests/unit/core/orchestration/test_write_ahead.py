@@ -78,10 +78,10 @@ def test_uncommitted_start_is_dropped_when_another_host_becomes_master() -> None
     assert [each for each in cluster.run_for(3) if WEB in each] == []
 
 
-def with_expired_lease() -> ManagedCluster:
+def with_expired_permit() -> ManagedCluster:
     """Return a stalled master that presumes the run on the late host beta to be fenced.
 
-    It has not renewed beta's lease for a long time, like a master that was paused and replaced.
+    It has not renewed beta's permit for a long time, like a master that was paused and replaced.
     """
     cluster = ManagedCluster({WEB: replace(RULE, start_sequence=0, self_fence=16)})
     cluster.taps["beta"].runs.permit.renew(cluster.now)
@@ -100,14 +100,14 @@ def with_expired_lease() -> ManagedCluster:
 
 
 def test_run_is_shown_as_fenced_once_that_is_committed() -> None:
-    cluster = with_expired_lease()
+    cluster = with_expired_permit()
     assert cluster.status(WEB).state is S.RUNNING
     acknowledge(cluster)
     assert cluster.status(WEB).state is S.FATAL
 
 
 def test_former_master_does_not_show_a_running_program_as_fenced() -> None:
-    cluster = with_expired_lease()
+    cluster = with_expired_permit()
     cluster.peers["beta"].heartbeats = True
     cluster.elect("gamma", 5)
     cluster.seconds(5)
