@@ -427,8 +427,6 @@ _ROWS: Final = (
                 "Stop processes wherever they run.", (_PROCESSES, _WAIT), is_stop=True),
     CommandSpec("restart_process", _OPERATE, "POST /processes/{namespec}/restart",
                 "Stop processes, then start them.", (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
-    CommandSpec("start_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/start",
-                "Start processes on one host.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
     CommandSpec("move_process", _OPERATE, "POST /processes/{namespec}/move",
                 "Stop single-instance processes, then start them on the given host.",
                 (_PROCESSES, _TARGET, _WAIT)),

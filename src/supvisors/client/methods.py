@@ -350,12 +350,6 @@ class CommandMethods:
         """Stop processes, then start them."""
         self._call("restart_process", strategy, namespec, args, wait, is_slow=wait)
 
-    def start_on_host(
-        self, namespec: str, address: str, *, args: str = "", wait: bool = True
-    ) -> None:
-        """Start processes on one host."""
-        self._call("start_on_host", namespec, address, args, wait, is_slow=wait)
-
     def move_process(self, namespec: str, address: str, *, wait: bool = True) -> None:
         """Stop single-instance processes, then start them on the given host."""
         self._call("move_process", namespec, address, wait, is_slow=wait)
@@ -531,7 +525,6 @@ class AsyncCommandMethods:
     start_args = _async(CommandMethods.start_args)
     stop_process = _async(CommandMethods.stop_process)
     restart_process = _async(CommandMethods.restart_process)
-    start_on_host = _async(CommandMethods.start_on_host)
     move_process = _async(CommandMethods.move_process)
     keep_copy = _async(CommandMethods.keep_copy)
     scale = _async(CommandMethods.scale)

@@ -226,4 +226,4 @@ def test_stop_on_a_lost_host_is_not_reported_as_done(hosts: LiveCluster, beta: H
     hosts.start("gamma")
     hosts.wait_consistent()
     assert pid_of(hosts, WEB, "gamma") == 0
-    assert beta.supervisord.rpc().supvisors.start_on_host(WEB, "gamma") is True
+    assert beta.supervisord.rpc().supvisors.start_programs(WEB, "", "gamma")["changed"] is True

@@ -104,11 +104,11 @@ def test_local_extra_arguments_are_accepted_only_for_a_start_on_the_callers_host
 
         for method, *params in (
             (beta.start_process, "CONFIG", "app:server"),
-            (beta.start_on_host, "app:server", "alpha"),
+            (beta.start_programs, "app:server", "", "alpha"),
             (alpha.start_process, "CONFIG", "app:pinned"),
         ):
             with pytest.raises(Fault, match="only on the host where it starts"):
-                method(*params, "elsewhere", True)
+                method(*params, "elsewhere")
         assert beta.start_process("CONFIG", "app:pinned", "four", True)
         assert arguments(hosts, "beta", "app:pinned") == ["four"]
         assert stored_arguments(hosts, "alpha") == stored_arguments(hosts, "gamma") == {}

@@ -303,8 +303,7 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
         "preview_removal",
     }  # tests/integration/membership/test_removal.py
     # tests/integration/commands/test_one_host.py
-    tried_here |= {"start_on_host", "plan_on_host"}
-    tried_here |= {"move_process", "keep_copy"}
+    tried_here |= {"plan_on_host", "move_process", "keep_copy"}
     tried_here |= {"get_backup", "restore_backup"}  # tests/integration/storage/test_backup.py
     tried_here.add("scale")  # tests/integration/control/test_scale.py
     tried_here.add("recover_quorum")  # tests/integration/storage/test_recovery.py
