@@ -111,7 +111,7 @@ ALIASES: Final = {
 
 
 class ClassicControllerPlugin(SupvisorsControllerPlugin):
-    """The plugin object. `_add_methods` gives it `do_NAME` and `help_NAME` for each alias."""
+    """The plugin object. `add_commands` gives it `do_NAME` and `help_NAME` for each alias."""
 
     def do_sstatus(self, line: str) -> None:
         """Print the named processes in the classic columns, which start scripts parse."""
@@ -170,19 +170,9 @@ class ClassicControllerPlugin(SupvisorsControllerPlugin):
         self._print(f"{' '.join(words)}\t{COMMANDS[alias.command].text}")
 
 
-def _add_methods(name: str) -> None:
-    def do(plugin: ClassicControllerPlugin, line: str) -> None:
-        plugin._do_alias(name, line)
-
-    def explain(plugin: ClassicControllerPlugin) -> None:
-        plugin._help_alias(name)
-
-    setattr(ClassicControllerPlugin, f"do_{name}", do)
-    setattr(ClassicControllerPlugin, f"help_{name}", explain)
-
-
-for _name in ALIASES:
-    _add_methods(_name)
+ClassicControllerPlugin.add_commands(
+    ALIASES, ClassicControllerPlugin._do_alias, ClassicControllerPlugin._help_alias
+)
 
 
 def make_supvisors_controller_plugin(controller: Any, **options: str) -> ClassicControllerPlugin:

@@ -103,7 +103,7 @@ ALLOWED = {
     ),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core(""),
-    "agent.dump": _allow("core.reconciler core.protocol.records domain", "msgspec", PURE),
+    "agent.dump": _allow("core.reconciler core.protocol.records domain", standard=PURE),
     "wire": _allow("utils domain", "msgspec", PURE),
     # These three are loaded into supervisord.
     "api.roles": _allow(standard=PURE),

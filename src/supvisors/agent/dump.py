@@ -1,4 +1,4 @@
-"""Writes and reads the input of `reconcile()` as TOML, for bug reports and golden tests.
+"""Writes the input of `reconcile()` as TOML, for bug reports and golden tests.
 
 The keys are the field names of the classes in `core/reconciler/model.py`. A dump omits default
 values, and the names that a slot's records would repeat. It also omits extra arguments and spawn
@@ -13,8 +13,6 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
-import msgspec
-
 from supvisors.core.protocol.records import without_defaults
 from supvisors.core.reconciler.model import Application, Cluster, Slot
 from supvisors.domain.runs import hide_url_secrets
@@ -22,10 +20,6 @@ from supvisors.domain.runs import hide_url_secrets
 #: These get one line for each of their entries.
 _EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})
 _SENSITIVE: Final = frozenset({"arguments", "error", "headers"})
-
-
-class DumpError(ValueError):
-    """The text is not a valid TOML dump of the reconciler's input."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -47,24 +41,6 @@ def write_dump(dump: Dump) -> str:
     return "\n".join(lines) + "\n"
 
 
-def read_dump(text: str) -> Dump:
-    """Parse a TOML snapshot of the reconciler's input, as written by `write_dump`.
-
-    Raises:
-        DumpError: the text is not TOML, or a value is missing or has the wrong type.
-    """
-    try:
-        document = msgspec.toml.decode(text)
-        for application in document.get("applications", ()):
-            for slot in application.setdefault("slots", []):
-                _restore_names(slot)
-        return msgspec.convert(document, Dump)
-    except (msgspec.DecodeError, AttributeError, TypeError) as error:
-        raise DumpError(
-            f"the dump is invalid: {error}. Hint: read it with the version that wrote it"
-        ) from error
-
-
 def _plain_slot(slot: Slot) -> dict[str, Any]:
     plain = _fields(slot, omit=() if slot.replica else {"replica"})
     plain["desired"] = _fields(slot.desired, omit={"name", "address"})
@@ -73,16 +49,6 @@ def _plain_slot(slot: Slot) -> dict[str, Any]:
     if slot.assignment is not None:
         plain["assignment"] = _fields(slot.assignment, omit={"namespec", "replica"})
     return plain
-
-
-def _restore_names(slot: dict[str, Any]) -> None:
-    namespec = slot.get("namespec")
-    replica = slot.setdefault("replica", "")
-    slot.setdefault("desired", {}).update(name=namespec, address=replica)
-    for report in slot.get("reports", {}).values():
-        report["namespec"] = namespec
-    if "assignment" in slot:
-        slot["assignment"].update(namespec=namespec, replica=replica)
 
 
 def _fields(record: Any, omit: Collection[str] = ()) -> dict[str, Any]:

@@ -33,7 +33,7 @@ BUS_PORT_OFFSETS: Final = (0, 2, 3, PROBE_PORT_OFFSET)
 
 @dataclass(frozen=True, slots=True)
 class OptionKind:
-    """The type of an option's value.
+    """The type of the value of an option, or of an element in the rules.
 
     Attributes:
         read: parses a text. For any invalid text it raises `ValueError` with the reason.

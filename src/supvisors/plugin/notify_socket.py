@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from supvisors.plugin.guard import Guard
+from supvisors.supervision.dispatcher import ReadDispatcher
 from supvisors.supervision.pid_table_files import NOTIFY_PREFIX
 
 #: How many datagrams are read from one socket in one iteration of supervisord's loop.
@@ -78,7 +79,7 @@ class Notifications:
                 self.invalid = name
 
 
-class NotifySocket:
+class NotifySocket(ReadDispatcher):
     """A datagram socket in supervisord's loop, and the facts that were received on it.
 
     Args:
@@ -183,9 +184,6 @@ class NotifySocket:
             if not self._has_news and replace(self.received, pinged_s=before.pinged_s) != before:
                 self._has_news = True
                 self._on_news()
-
-    def handle_write_event(self) -> None:
-        pass
 
     def handle_error(self) -> None:
         self._guard.report("NotifySocket")

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from typing import Any
 
 from supvisors.plugin.guard import Guard
+from supvisors.supervision.dispatcher import ReadDispatcher
 
 #: Supervisor compares deadlines with `>`, so wake up slightly later.
 AFTER_DEADLINE_S = 0.001
@@ -79,7 +80,7 @@ class Wakeups:
         return timeout_s
 
 
-class SignalPipe:
+class SignalPipe(ReadDispatcher):
     """A pipe in supervisord's poll that every signal writes to."""
 
     def __init__(self, guard: Guard) -> None:
@@ -113,18 +114,12 @@ class SignalPipe:
     def readable(self) -> bool:
         return True
 
-    def writable(self) -> bool:
-        return False
-
     def handle_read_event(self) -> None:
         try:
             while os.read(self._read_fd, 4096):
                 pass
         except OSError:
             pass  # the pipe is empty, or was closed in this iteration
-
-    def handle_write_event(self) -> None:
-        pass
 
     def handle_error(self) -> None:
         self._guard.report("SignalPipe")

@@ -8,22 +8,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from supvisors.domain.model import (
-    AddressStatus,
     AlarmState,
-    AlarmStatus,
-    ApplicationStatus,
     Body,
     HealthState,
-    HealthStatus,
     ProcessFacts,
     ProcessStatus,
-    SupvisorsStatus,
 )
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import encode_statuses, process_item
+from supvisors.wire.sync.cluster import Key, key_of
 
-Key = tuple[str, ...]
 #: An encoded process status together with its facts, which are not encoded yet.
 _UnencodedProcess = tuple[bytes, ProcessFacts | None]
 
@@ -53,9 +48,9 @@ class SnapshotCache:
             return
         self._version += 1
         if gone or body.state is HealthState.NONE or body.state is AlarmState.HEALTHY:
-            items.pop(_key(body), None)
+            items.pop(key_of(body), None)
         else:
-            items[_key(body)] = (data, facts) if isinstance(body, ProcessStatus) else data
+            items[key_of(body)] = (data, facts) if isinstance(body, ProcessStatus) else data
 
     def snapshot(self, headers: tuple[str, ...]) -> bytes:
         """Return the current statuses of the types in `headers` as JSON, which is cached."""
@@ -75,18 +70,3 @@ def _encoded(items: dict[Key, bytes | _UnencodedProcess]) -> Iterator[bytes]:
             item = process_item(*item)
             items[key] = item
         yield item
-
-
-def _key(body: Body) -> Key:
-    match body:
-        case AddressStatus(address_name):
-            return (address_name,)
-        case ApplicationStatus(application_name) | AlarmStatus(application_name):
-            return (application_name,)
-        case ProcessStatus(application_name, process_name):
-            return (application_name, process_name)
-        case HealthStatus(application_name, process_name, address):
-            return (application_name, process_name, address)
-        case SupvisorsStatus():
-            return ()
-    raise AssertionError(f"{body} has no status")

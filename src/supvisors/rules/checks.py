@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
+from supvisors.config.table import OptionKind
 from supvisors.domain.model import Check, CheckKind
 from supvisors.rules.diagnostics import Diagnostics, join
-from supvisors.rules.table import ElementKind, integer
+from supvisors.rules.table import integer
 
 if TYPE_CHECKING:
     from supvisors.rules.document import Element
@@ -199,17 +200,17 @@ def _read_notify(text: str) -> str:
 
 
 _OWN_HOST: Final = "with the host localhost, 127.0.0.1, [::1] or %(host)s"
-_ATTRIBUTES: Final[Mapping[str, ElementKind]] = {
-    "tcp": ElementKind(_read_tcp, f"PORT, or HOST:PORT {_OWN_HOST}", "8080"),
-    "http": ElementKind(_read_http, f"a URL {_OWN_HOST}", "http://localhost:8080/health"),
-    "exec": ElementKind(
+_ATTRIBUTES: Final[Mapping[str, OptionKind]] = {
+    "tcp": OptionKind(_read_tcp, f"PORT, or HOST:PORT {_OWN_HOST}", "8080"),
+    "http": OptionKind(_read_http, f"a URL {_OWN_HOST}", "http://localhost:8080/health"),
+    "exec": OptionKind(
         _read_section_name,
         "only a NAME here, and put the command in a [supvisors_check:NAME] section of the "
         "Supervisor configuration",
         "db_ping",
     ),
-    "log": ElementKind(_read_log_text, "a text that the program writes when it is ready", "ready"),
-    "notify": ElementKind(_read_notify, "true", "true"),
+    "log": OptionKind(_read_log_text, "a text that the program writes when it is ready", "ready"),
+    "notify": OptionKind(_read_notify, "true", "true"),
     "watchdog": integer(1, 3600, 30),
     "period": integer(1, 3600, 10),
     "timeout": integer(1, 3600, 5),

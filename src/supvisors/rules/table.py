@@ -6,11 +6,12 @@ The parsers must accept exactly the values that `rules.xsd` accepts.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from supvisors.config.table import OptionKind
 from supvisors.domain.formula import parse_formula
 from supvisors.domain.model import (
     SELECTORS,
@@ -40,21 +41,6 @@ BOTH_SELECTORS_PROBLEM: Final = "# and @ cannot be used in the same list"
 
 
 @dataclass(frozen=True, slots=True)
-class ElementKind:
-    """The type of an element's value.
-
-    Attributes:
-        read: parses a text. For any invalid text it raises `ValueError` with the reason.
-        allowed: describes the valid values. Hints show it after the word "Use".
-        example: a valid text.
-    """
-
-    read: Callable[[str], Any]
-    allowed: str
-    example: str
-
-
-@dataclass(frozen=True, slots=True)
 class ElementRow:
     """The definition of one element.
 
@@ -63,7 +49,7 @@ class ElementRow:
     """
 
     name: str
-    kind: ElementKind
+    kind: OptionKind
     alias_of: str = ""
 
     @property
@@ -80,7 +66,7 @@ class ElementRow:
 # --- Kinds of values -----------------------------------------------------------------------
 
 
-def integer(low: int, high: int, example: int) -> ElementKind:
+def integer(low: int, high: int, example: int) -> OptionKind:
     """Return the kind of a whole number from `low` to `high`."""
 
     def read(text: str) -> int:
@@ -91,20 +77,20 @@ def integer(low: int, high: int, example: int) -> ElementKind:
             raise ValueError(f"not in the range from {low} to {high}")
         return int(match[1] + match[2])
 
-    return ElementKind(read, f"a whole number from {low} to {high}", str(example))
+    return OptionKind(read, f"a whole number from {low} to {high}", str(example))
 
 
-def _one_of(words: dict[str, Any], example: str, synonyms: Mapping[str, str] = {}) -> ElementKind:
+def _one_of(words: dict[str, Any], example: str, synonyms: Mapping[str, str] = {}) -> OptionKind:
     def read(text: str) -> Any:
         text = synonyms.get(text, text)
         if text not in words:
             raise ValueError("not an allowed value")
         return words[text]
 
-    return ElementKind(read, f"{', '.join(list(words)[:-1])} or {list(words)[-1]}", example)
+    return OptionKind(read, f"{', '.join(list(words)[:-1])} or {list(words)[-1]}", example)
 
 
-def _member_of(strategies: type[StrEnum], example: StrEnum) -> ElementKind:
+def _member_of(strategies: type[StrEnum], example: StrEnum) -> OptionKind:
     return _one_of(dict(strategies.__members__), example.name)
 
 
@@ -171,13 +157,13 @@ _BOOLEAN = _one_of({"true": True, "false": False}, "true", BOOLEAN_DIGITS)
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
 _FAILOVER = _one_of({each.value: each for each in Failover}, "together")
-_ADDRESSES = ElementKind(
+_ADDRESSES = OptionKind(
     _read_addresses,
     "hosts, aliases or @labels separated by commas, or * for all hosts; add either # or @ to "
     "select one of them by index",
     "alpha, beta",
 )
-_REFERENCE = ElementKind(_read_name, "the name of a <model> element", "small")
+_REFERENCE = OptionKind(_read_name, "the name of a <model> element", "small")
 _STARTING = _member_of(StartingStrategy, StartingStrategy.LESS_LOADED)
 _STARTING_FAILURE = _member_of(StartingFailureStrategy, StartingFailureStrategy.STOP)
 _RUNNING_FAILURE = _member_of(RunningFailureStrategy, RunningFailureStrategy.RESTART_PROCESS)
@@ -187,14 +173,14 @@ DISTRIBUTED = _one_of(
     "false",
     BOOLEAN_DIGITS,
 )
-_SIZE = ElementKind(_read_size, "a whole number directly followed by MB or GB", "512MB")
-_REQUIRES = ElementKind(
+_SIZE = OptionKind(_read_size, "a whole number directly followed by MB or GB", "512MB")
+_REQUIRES = OptionKind(
     _read_requires,
     "entries separated by commas: an application, a process as group:name, or :name for a process "
     "of the same application",
     "store, mail:queue, :init",
 )
-_FORMULA = ElementKind(
+_FORMULA = OptionKind(
     _read_formula,
     "quoted process names or patterns, combined with all(…), any(…), not, and, or and parentheses",
     "'db' and any('web_.*')",
@@ -236,7 +222,7 @@ PROGRAM_ELEMENTS: Final = (
     ElementRow("self_fence", _SELF_FENCE),
     ElementRow("memory_limit", _SIZE),
     ElementRow("requires", _REQUIRES),
-    ElementRow("apart", ElementKind(_read_name, "a name without spaces, colons or slashes", "db")),
+    ElementRow("apart", OptionKind(_read_name, "a name without spaces, colons or slashes", "db")),
     ElementRow("reference", _REFERENCE),
 )
 #: The content of an `<alias>` element.

@@ -26,6 +26,8 @@ import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from supvisors.supervision.dispatcher import ReadDispatcher
+
 #: The limit on authenticated connections. Above it, the longest idle one is closed.
 PEERS_MAX = 64
 #: Connections that have yet to respond to their challenge. They have a limit of their own, so that
@@ -80,7 +82,7 @@ class Reporter(Protocol):
         """Report the exception that is being handled."""
 
 
-class ProbeClient:
+class ProbeClient(ReadDispatcher):
     """The server side of one peer's connection to the liveness probe port.
 
     Attributes:
@@ -124,20 +126,14 @@ class ProbeClient:
     def readable(self) -> bool:
         return not self.closed
 
-    def writable(self) -> bool:
-        return False
-
     def handle_read_event(self) -> None:
         try:
             self._read()
         except Exception:
             self.handle_error()
 
-    def handle_write_event(self) -> None:
-        pass
-
     def handle_error(self) -> None:
-        self._owner.reporter.report("Asker")
+        self._owner.reporter.report("ProbeClient")
         self.close()
 
     def _read(self) -> None:
@@ -175,7 +171,7 @@ class ProbeClient:
         self._owner.enforce_limits()
 
 
-class ProbePort:
+class ProbePort(ReadDispatcher):
     """The liveness probe server of one supervisord, across its reloads.
 
     Args:
@@ -287,20 +283,14 @@ class ProbePort:
     def readable(self) -> bool:
         return self._sock is not None and not self._is_full
 
-    def writable(self) -> bool:
-        return False
-
     def handle_read_event(self) -> None:
         try:
             self._accept()
         except Exception:
             self.handle_error()
 
-    def handle_write_event(self) -> None:
-        pass
-
     def handle_error(self) -> None:
-        self.reporter.report("Witness")
+        self.reporter.report("ProbePort")
 
     def _listen(self) -> None:
         if self._sock is not None or self._socket_map is None or not self.secret:

@@ -6,7 +6,8 @@ commands.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
+from functools import partialmethod
 from typing import Any
 from xmlrpc.client import Fault
 
@@ -25,9 +26,18 @@ from supvisors.text.plain_text import printable_lines
 
 __all__ = ["SupvisorsControllerPlugin", "make_supvisors_controller_plugin", "prepare"]
 
+_Method = Callable[..., None]
+
 
 class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # it has no types
-    """The plugin object. `_add_methods` gives it `do_NAME` and `help_NAME` for each command."""
+    """The plugin object. `add_commands` gives it `do_NAME` and `help_NAME` for each command."""
+
+    @classmethod
+    def add_commands(cls, names: Iterable[str], do: _Method, explain: _Method) -> None:
+        """Define the two methods by which supervisorctl finds each command and its help."""
+        for name in names:
+            setattr(cls, f"do_{name}", partialmethod(do, name))
+            setattr(cls, f"help_{name}", partialmethod(explain, name))
 
     def do_help(self, arg: str) -> None:
         """Print help for our commands, and leave other commands to their own plugins."""
@@ -104,19 +114,9 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
         self._print(f"{' '.join([name, arguments]).rstrip()}\t{command.text}")
 
 
-def _add_methods(name: str) -> None:
-    def do(plugin: SupvisorsControllerPlugin, line: str) -> None:
-        plugin._do(name, line)
-
-    def explain(plugin: SupvisorsControllerPlugin) -> None:
-        plugin._help(name)
-
-    setattr(SupvisorsControllerPlugin, f"do_{name}", do)
-    setattr(SupvisorsControllerPlugin, f"help_{name}", explain)
-
-
-for _name in COMMANDS:
-    _add_methods(_name)
+SupvisorsControllerPlugin.add_commands(
+    COMMANDS, SupvisorsControllerPlugin._do, SupvisorsControllerPlugin._help
+)
 
 
 def _explain_rejections(own: Any) -> None:

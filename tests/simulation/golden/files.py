@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from supvisors.agent.dump import Dump, read_dump
+from supvisors.agent.dump import Dump
+from tests.support.core.dump import read_dump
 
 PATHS = sorted((Path(__file__).parent / "cases").glob("*.txt"))
 SEPARATOR = "\n--- expected ---\n"

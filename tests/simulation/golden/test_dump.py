@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.agent.dump import Dump, DumpError, read_dump, write_dump
+from supvisors.agent.dump import Dump, write_dump
 from supvisors.core.protocol.records import ApplicationRecord, Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import Application, Cluster, Host, Slot
 from supvisors.domain.model import ApplicationRule, ProcessRule
+from tests.support.core.dump import DumpError, read_dump
 
 
 def dump_of(desired: DesiredState, host: str = "alpha") -> Dump:

@@ -9,7 +9,6 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.agent.dump import read_dump
 from supvisors.core import Core, Policy
 from supvisors.core.explain import dry_run
 from supvisors.core.explain.dry_run import DryRunOutcome, try_loss, try_request
@@ -26,6 +25,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
+from tests.support.core.dump import read_dump
 from tests.support.core.large import PROCESSES, LargeCluster
 from tests.support.core.managed import ManagedCluster
 from tests.support.sim.faults import storm

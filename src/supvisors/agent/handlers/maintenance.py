@@ -6,23 +6,18 @@ The response from that host is validated before it is returned to the caller.
 from __future__ import annotations
 
 import re
-from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
-from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
-from supvisors.agent.handlers.remote import checked
+from supvisors.agent.handlers.remote import query_host
 from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
-from supvisors.core.protocol.inputs import RemoteQuery
-from supvisors.core.protocol.messages import MaintenanceAction
 
 _DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
-_Body = TypeVar("_Body")
 
 
 def reread_configuration(context: CommandContext, name: str) -> Deferred[RereadBody]:
     """Make a supervisord read its configuration again, and return what an update would change."""
-    return _query(context, name, "reread", RereadBody)
+    return query_host(context, name, "reread", RereadBody)
 
 
 def update_groups(context: CommandContext, name: str, digest: str) -> Deferred[UpdateBody]:
@@ -33,33 +28,19 @@ def update_groups(context: CommandContext, name: str, digest: str) -> Deferred[U
             "reread_configuration returned"
         )
         raise CommandRejectedError("BAD_ARGUMENTS", text)
-    return _query(context, name, "update", UpdateBody, digest)
+    return query_host(context, name, "update", UpdateBody, digest)
 
 
 def get_update(context: CommandContext, name: str) -> Deferred[UpdateBody]:
     """Return the progress of the latest configuration update on the host `name`."""
-    return _query(context, name, "progress", UpdateBody)
+    return query_host(context, name, "progress", UpdateBody)
 
 
 def get_versions(context: CommandContext, name: str) -> Deferred[VersionsBody]:
     """Return the installed and the running versions on a host."""
-    return _query(context, name, "versions", VersionsBody)
+    return query_host(context, name, "versions", VersionsBody)
 
 
 def check_configuration(context: CommandContext, name: str) -> Deferred[CheckBody]:
     """Run the checks of `supvisors check` on a host, and return their results."""
-    return _query(context, name, "check", CheckBody)
-
-
-def _query(
-    context: CommandContext,
-    address: str,
-    action: MaintenanceAction,
-    shape: type[_Body],
-    argument: str = "",
-) -> Deferred[_Body]:
-    lookup.check_address(context.addresses, address)
-    return Deferred(
-        lambda request: RemoteQuery(request, action, address, "", argument),
-        partial(checked, address, shape),
-    )
+    return query_host(context, name, "check", CheckBody)

@@ -16,6 +16,7 @@ from supvisors.agent.handlers.context import CommandContext, CommandRejectedErro
 from supvisors.api.results import HostStatistics, OutputBody, ProcessStatistics
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.core.protocol.inputs import RemoteQuery
+from supvisors.core.protocol.messages import QueryAction
 
 CHANNELS: Final = ("stdout", "stderr")
 #: A shorter chunk might not hold one UTF-8 character.
@@ -84,20 +85,21 @@ def read_output(
 
 def get_host_statistics(context: CommandContext, name: str) -> Deferred[HostStatistics]:
     """Return the CPU, memory, load, disk and network statistics of a host."""
-    return _statistics(context, name, "host", HostStatistics)
+    return query_host(context, name, "statistics", HostStatistics, "host")
 
 
 def get_process_statistics(context: CommandContext, name: str) -> Deferred[list[ProcessStatistics]]:
     """Return the CPU and memory use of each process that runs on a host."""
-    return _statistics(context, name, "processes", list[ProcessStatistics])
+    return query_host(context, name, "statistics", list[ProcessStatistics], "processes")
 
 
-def _statistics(
-    context: CommandContext, address: str, subject: str, shape: type[_Body]
+def query_host(
+    context: CommandContext, address: str, action: QueryAction, shape: type[_Body], text: str = ""
 ) -> Deferred[_Body]:
+    """Send a query with the argument `text` to one host, and validate its result as `shape`."""
     lookup.check_address(context.addresses, address)
     return Deferred(
-        lambda request: RemoteQuery(request, "statistics", address, "", subject),
+        lambda request: RemoteQuery(request, action, address, "", text),
         partial(checked, address, shape),
     )
 

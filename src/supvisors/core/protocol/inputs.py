@@ -23,8 +23,8 @@ from supvisors.core.protocol.messages import (
     HostSets,
     LeaseValue,
     Location,
-    MaintenanceAction,
     NameMessage,
+    QueryAction,
     Request,
     RosterEntry,
     SavedTable,
@@ -606,7 +606,7 @@ class RemoteQuery:
     """
 
     request: RequestId
-    action: Literal["tail", "statistics", "log_level"] | MaintenanceAction
+    action: QueryAction
     address: str
     namespec: str
     argument: str

@@ -25,6 +25,7 @@ from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.supervision.dispatcher import ReadDispatcher
 from supvisors.supervision.pid_table import PidEntry, boot_ns, start_time
 from supvisors.supervision.runs.tracker import RunTracker
 
@@ -249,7 +250,7 @@ class Takeover:
             self._strays.discard(group)
 
 
-class _ExitWatcher:
+class _ExitWatcher(ReadDispatcher):
     """A pidfd in supervisord's socket map, which reports the exit of a non-child process."""
 
     def __init__(
@@ -271,15 +272,9 @@ class _ExitWatcher:
     def readable(self) -> bool:
         return self.fd != -1
 
-    def writable(self) -> bool:
-        return False
-
     def handle_read_event(self) -> None:
         self.close()
         self._on_exit()
-
-    def handle_write_event(self) -> None:
-        pass
 
     def handle_error(self) -> None:
         self._guard.report("Orphans")

@@ -23,6 +23,7 @@ from typing import Any, NamedTuple, Protocol
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing, frame
 from supvisors.supervision import run_directory
+from supvisors.supervision.dispatcher import ReadDispatcher
 
 #: The number of bytes that are read, written or taken from the ring at a time.
 CHUNK_BYTES = 256 * 1024
@@ -284,7 +285,7 @@ class NewConnection(TapConnection):
         self._owner.opened(self, self._sock, line)
 
 
-class TapListener:
+class TapListener(ReadDispatcher):
     """The listening unix socket through which the agent connects to supervisord.
 
     It is added to supervisord's HTTP servers so that it gets closed.
@@ -386,14 +387,8 @@ class TapListener:
     def readable(self) -> bool:
         return self._sock is not None
 
-    def writable(self) -> bool:
-        return False
-
     def handle_read_event(self) -> None:
         self.guard.wrap(self._accept, None)()
-
-    def handle_write_event(self) -> None:
-        pass
 
     def handle_error(self) -> None:
         self.guard.report("Listener")

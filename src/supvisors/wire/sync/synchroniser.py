@@ -199,8 +199,7 @@ class Synchroniser:
             outputs += _replace_subscription(*self._snapshot.send(now, self._snapshot_topic))
         if self._replay.due is not None and self._replay.due <= now:
             outputs += _replace_subscription(*self._replay.send(now, self._replay_topic))
-        if self._stale_at is not None and self._stale_at <= now:
-            outputs += self.check_stale(now)
+        outputs += self.check_stale(now)
         return outputs
 
     def check_stale(self, now: float) -> list[Stale]:

@@ -6,7 +6,6 @@ import re
 
 import pytest
 
-from supvisors.agent.dump import read_dump
 from supvisors.core.explain import texts
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import (
@@ -22,6 +21,7 @@ from supvisors.core.reconciler.model import (
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy
 from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.simulation.golden.steps import STEPS_MAX, step
+from tests.support.core.dump import read_dump
 from tests.support.tree import ROOT
 
 CASES = ROOT / "tests/simulation/golden/cases"

@@ -6,7 +6,7 @@ import cProfile
 from dataclasses import replace
 from itertools import groupby
 
-from supvisors.agent.dump import Dump, read_dump, write_dump
+from supvisors.agent.dump import Dump, write_dump
 from supvisors.core.protocol.outputs import LogEntry
 from supvisors.core.protocol.records import Cause, CauseKind, DesiredState
 from supvisors.core.reconciler.model import State
@@ -22,6 +22,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
+from tests.support.core.dump import read_dump
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
 from tests.support.core.taps import Tap, bodies
