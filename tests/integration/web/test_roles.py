@@ -22,7 +22,8 @@ VIEW = {"tail_process", "read_output", "get_hooks"}
 PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}
 ORDER = ["none", "watch", "view", "operate", "admin"]
 RULES = """<root><application name="radio"><program name="radio">
-<start_sequence>1</start_sequence></program></application></root>"""
+<start_sequence>1</start_sequence></program></application>
+<application name="camera"/></root>"""
 
 
 def needed(method: str, name: str) -> str:
