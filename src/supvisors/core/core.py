@@ -751,6 +751,8 @@ class Core:
     def _handle_call(self, peer: Address, call: Call) -> None:
         if self._coordinator.calls.accept(peer, call, self._coordinator.leadership.followed_vote):
             self._orchestrator.serve(call)
+            if self._member is not None and call.action == "desired" and not call.desired:
+                self._member.fetch_now()
 
     def _handle_bus_input(self, input_: BusInput) -> None:
         peer = self._addresses.peer(input_.address)

@@ -1,4 +1,4 @@
-"""A member starts nothing by itself while it has yet to learn that an application has left."""
+"""Supervisor's commands on a member follow an application that has just moved or failed."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ SERVER = "sh -c 'while ! test -e %(here)s/broken; do sleep 0.1; done; exit 1'"
 PROGRAMS = programs(
     {"shop": ("once", "web")},
     {"once": "sleep 0.3", "web": SERVER},
-    {"web": "autorestart = true"},
+    {"web": "autorestart = true\nstartsecs = 1"},
 )
-#: A member fetches the locations at a tick, so a long period keeps its knowledge outdated.
+#: A member also fetches the locations at each tick, which must not hide a late notification.
 OPTIONS = "cluster = star\ndirectors = main\ntick_period = 5"
 
 
@@ -64,12 +64,14 @@ def test_start_on_a_repaired_host_does_not_duplicate_the_service_that_left(
     assert_commands_spawn_nothing_on_edge(hosts, "startProcessGroup")
 
 
-def test_start_retries_a_failed_service_that_has_no_other_host(hosts: LiveCluster) -> None:
+def test_start_of_a_failed_service_repeats_no_job(hosts: LiveCluster) -> None:
     edge = hosts.by_name["edge"]
     hosts.by_name["main"].rpc().supvisors.drain("main")
     broken = edge.directory / "broken"
     broken.touch()
-    wait_for(lambda: edge.log().count("exited: web") >= 6, edge.log)
+    wait_for(lambda: edge.log().count("exited: web") >= 4, edge.log)
     broken.unlink()
+    jobs = edge.log().count("spawned: 'once'")
     edge.ctl("start", "shop:web")
-    assert copies(hosts, "shop:web") == ["edge"]
+    wait_copies(hosts, "shop:web", ["edge"])
+    assert edge.log().count("spawned: 'once'") == jobs

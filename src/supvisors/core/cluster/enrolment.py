@@ -229,7 +229,7 @@ class Enrolment:
         peer = self._addresses.get(name)
         assert entry is not None, "the bus checks it"
         if peer is not None and request.argument == ONLY_NEW:
-            return f"the name {name} is already in use. Hint: choose another name with --name"
+            return f"the name {name} is already in use. Hint: choose another name"
         if why_not := self._why_not_add(peer, entry):
             return why_not
         self._write([entry])

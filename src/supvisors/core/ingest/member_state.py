@@ -85,6 +85,12 @@ class MemberState:
         self._requested = _NOTHING
         self._listed_seq = self._local.stream.seq
 
+    def fetch_now(self) -> None:
+        """Fetch again without waiting for a tick, because a program has moved to or from here."""
+        self._received = _NOTHING
+        self._requested = _NOTHING
+        self.tick()
+
     def tick(self) -> None:
         """Request the desired state from the master, unless it is current or already requested."""
         master = self._leadership.master

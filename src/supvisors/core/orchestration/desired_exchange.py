@@ -57,6 +57,7 @@ class DesiredExchange:
 
         `keys` names the records that were committed, received or discarded.
         """
+        outdated: set[Address] = set()
         for key in keys:
             kind, name, replica = key
             record = self._table.stored.get(key)
@@ -69,21 +70,33 @@ class DesiredExchange:
                 if assignment is not None:
                     self._desired.raise_timestamp(assignment.timestamp)
                 if not replica:
-                    self._locate(name, _location(assignment))
+                    outdated.update(self._locate(name, _location(assignment)))
+        for member in sorted(outdated) if self._table.is_writable else ():
+            if member.state is AddressState.RUNNING:
+                self._calls.send_desired_state(member, ())  # without records, it causes a fetch
 
-    def _locate(self, namespec: str, location: Location | None) -> None:
+    def _locate(self, namespec: str, location: Location | None) -> list[Address]:
+        """Record a program's location; return the members that cannot wait for it until a tick.
+
+        These are the two ends of a move under `failover`, because `supervisorctl` on them starts
+        and stops the program according to its location.
+        """
         before = self._desired.locations.get(namespec)
         if location == before:
-            return
+            return []
         self._desired.set_location(namespec, location)
         process = self._processes.find(namespec)
         if process is None or not self._directors.has_members:
-            return
+            return []
         # Every member fetches when the version changes, so it must not change without need.
         hosts = {each.address for each in (before, location) if each is not None}
         members = (host for host in process.infos if not self._directors.includes(host.name))
         if any(hosts != {member.name} for member in members):
             self._desired.version += 1
+        ends = map(
+            self._addresses.get, hosts if len(hosts) > 1 and process.rule.has_failover else ()
+        )
+        return [host for host in ends if host and not self._directors.includes(host.name)]
 
     def handle_reports(self, changes: Iterable[tuple[str, str]]) -> None:
         """Record `supervisorctl start` commands on trusted hosts in the desired state.

@@ -19,6 +19,7 @@ from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.rpc.responses import fault_text
 from supvisors.plugin.tap.process_hooks import ProcessHooks
 from supvisors.plugin.tap.run_control import RunControl
+from supvisors.supervision.runs.conditions import Rejection
 
 #: How long a start waits for an agent and a master, and for the master's command.
 CLUSTER_WAIT_S: Final = 10.0
@@ -72,10 +73,13 @@ class FailoverStart:
             yield from self._start_by_request()
         elif not self._tracker.conditions.has_master:
             yield from self._start_in_place()
-        elif self._policy.withdraw_stop(self._name) or self._policy.retry_failed(self._name):
+        elif self._policy.withdraw_stop(self._name):
             yield from self._await_command()
         else:  # the same script may be restarting the program on its host
-            yield from _until(lambda: not self._policy.awaits_location(self._name), CLUSTER_WAIT_S)
+            settled = (None, Rejection.ELSEWHERE)
+            yield from _until(
+                lambda: self._policy.why_not_in_place(self._name) in settled, CLUSTER_WAIT_S
+            )
             yield from self._start_in_place()
 
     def _start_by_request(self) -> _Steps:

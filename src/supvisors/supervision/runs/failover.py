@@ -13,15 +13,16 @@ from supvisors.supervision.runs.conditions import Rejection, StartConditions
 from supvisors.supervision.runs.programs import Program, ProgramTable
 
 #: The ends after which the master starts a service again.
-_INTERRUPTED: Final = (Phase.CRASHED, Phase.START_FAILED, Phase.STOPPED_BY_COMMAND)
+_INTERRUPTED: Final = (
+    Phase.CRASHED,
+    Phase.START_FAILED,
+    Phase.STOPPED_BY_COMMAND,
+    Phase.STOPPED_BY_UPDATE,
+)
 
 
 class FailoverPolicy:
-    """Keeps a manual start from duplicating a program or splitting its application.
-
-    A member learns the new host of a program only at its next tick. Until then, it must infer from
-    the ends of its own runs that the program may have left.
-    """
+    """Keeps a manual start from duplicating a program or splitting its application."""
 
     def __init__(
         self, incarnation: str, programs: ProgramTable, conditions: StartConditions
@@ -67,20 +68,6 @@ class FailoverPolicy:
         ran_here = run is not None and run.incarnation == self._incarnation
         return not (ran_here and self.why_not_in_place(namespec) is None)
 
-    def awaits_location(self, namespec: str) -> bool:
-        """Return whether a start should wait until this host knows where the program belongs.
-
-        If all services have failed here, the master moves them without a command to this host.
-        """
-        if rejection := self.why_not_in_place(namespec):
-            return rejection is not Rejection.ELSEWHERE
-        unit = self._unit_of(namespec)
-        services = [each for each in unit if each.keeps_running and not each.is_held]
-        return bool(services) and all(
-            not each.is_assigned_here and self._last_phase(each.namespec) in _INTERRUPTED
-            for each in services
-        )
-
     def why_not_in_place(self, namespec: str) -> Rejection | None:
         """Return why this host may not start a program with `failover` by itself, or None."""
         instruction = self._conditions.instruction(namespec)
@@ -101,18 +88,6 @@ class FailoverPolicy:
         instruction = self._conditions.instruction(program.namespec)
         is_service = instruction.is_service and self._conditions.has_failover(program.namespec)
         return run if is_service and not (instruction.assigned_to or instruction.is_held) else None
-
-    def retry_failed(self, namespec: str) -> bool:
-        """Have the master retry a failed service that may have moved; return whether it is one."""
-        program = self._programs.get(namespec)
-        run = self.interrupted_run(program)
-        if run is None or run.phase is Phase.STOPPED_BY_COMMAND:
-            return False
-        if not self.awaits_location(namespec):
-            return False
-        program.interruption = run.phase
-        self._programs.update(program, phase=Phase.STOPPED_BY_UPDATE)
-        return True
 
     def withdraw_stop(self, namespec: str) -> bool:
         """Undo a `supervisorctl stop` on this host; return whether there was one.
@@ -135,11 +110,10 @@ class FailoverPolicy:
         return [self._conditions.instruction(namespec), *siblings]
 
     def _has_left(self, instruction: Instruction) -> bool:
-        """Return whether the master may be running a program on another host."""
-        was_taken = self._last_phase(instruction.namespec) is Phase.STOPPED_BY_COMMAND
+        """Return whether the master may be running a program on another host.
+
+        A member receives the stop command of a move before the master has chosen the new host.
+        """
+        was_taken = self._programs.get(instruction.namespec).was_taken
         is_moving = was_taken and not instruction.is_assigned_here
         return not instruction.is_held and (is_moving or bool(instruction.assigned_to))
-
-    def _last_phase(self, namespec: str) -> Phase | None:
-        program = self._programs.get(namespec)
-        return program.interruption or (program.run.phase if program.run else None)

@@ -33,7 +33,7 @@ class Program:
         report: its last run and highest run ID. Only `ProgramTable` sets it.
         generation: the highest generation of any of its runs. It ends all earlier stops.
         local_stop: the stop that ended its last run. Only `ProgramTable` sets it.
-        interruption: how a service's last run had ended, before a local command changed its report.
+        was_taken: an agent's command has stopped it, and it has not been started here since.
         is_autostart_over: `autostart` does not apply until its group is added again.
         has_process, is_running: its active run has a process, and that process is RUNNING.
         spawned_s: when its current or last process was spawned or adopted.
@@ -47,7 +47,7 @@ class Program:
     report: ProgramReport | None = None
     generation: int = 0
     local_stop: LocalStop | None = None
-    interruption: Phase | None = None
+    was_taken: bool = False
     is_autostart_over: bool = False
     has_process: bool = False
     is_running: bool = False
@@ -146,6 +146,8 @@ class ProgramTable:
         """Store a report that need not be published."""
         program = self.add(report.namespec)
         program.report = report
+        if report.run is not None and report.run.phase is Phase.STOPPED_BY_COMMAND:
+            program.was_taken = True
         if (run := program.active_run) is not None and run.self_fence_s:
             self.self_fenced[report.namespec] = run.self_fence_s
         else:
@@ -167,8 +169,8 @@ class ProgramTable:
     def begin(self, namespec: str, run: Run) -> None:
         """Make a new run the program's last one."""
         program = self.add(namespec)
+        program.was_taken = False
         program.is_autostart_over = True
-        program.interruption = None
         program.generation = max(program.generation, run.generation)
         self.set_local_stop(program, None)
         if (previous := program.run) and (previous.health_restarts or previous.error):
