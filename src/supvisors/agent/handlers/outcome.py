@@ -49,10 +49,13 @@ class Outcome:
         if is_changed and not self._waits:
             return self._requested("start")
         if extra_args and not is_changed:
+            command = f"'supvisors restart {self._name}'"
+            if self._host:
+                command = f"'supvisors restart {self._name} --address {self._host}'"
             raise CommandRejectedError(
                 "ALREADY_STARTED",
                 f"{self._name} is already running{self._on_host}. Hint: to apply 'args', "
-                "restart it",
+                f"restart it, for example with {command}",
             )
         copies = self._copies(context, self._host)
         is_starting = bool(_hosts(copies, _STARTING))
