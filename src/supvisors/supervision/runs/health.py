@@ -20,6 +20,7 @@ from supvisors.supervision.runs.conditions import StartConditions
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, Program, ProgramTable
 
 #: The delay before each restart of an unhealthy process. There are no more within the window.
+#: A service uses only the first `HOST_FAILURES_MAX` delays, and then leaves the host.
 HEALTH_RESTART_DELAYS_S: Final = (0, 1, 2, 4, 8)
 HEALTH_RESTART_WINDOW_S: Final = 600
 
@@ -148,8 +149,8 @@ class HealthTracker:
         """Begin to restart an UNHEALTHY process if that is due; return whether to stop it.
 
         If `is_restarting` is still True when the process has stopped, the caller must call
-        `reaped` and `respawn`, and spawn it again. If the master must decide what follows, the run
-        ends instead.
+        `reaped` and `respawn` of `RunTracker`, and spawn it again. If the master must decide what
+        follows, the run ends instead.
 
         Args:
             has_worked: False if the process has passed no check in its whole start allowance. If
@@ -171,7 +172,7 @@ class HealthTracker:
     def is_restarting(self, namespec: str) -> bool:
         """Return whether the process is being stopped only in order to be spawned again.
 
-        The caller must not pass that stop to `stop_locally`. Any real stop cancels the restart.
+        Do not pass that stop to `RunTracker.stop_locally`. Any real stop cancels the restart.
         """
         return self._programs.get(namespec).is_health_restarting
 

@@ -1,4 +1,4 @@
-"""Ends the runs that have `self_fence` when the host's permit expires."""
+"""Ends the self-fenced runs when the permit from `core/orchestration/permits.py` expires."""
 
 from __future__ import annotations
 
