@@ -19,6 +19,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
 )
 from tests.support.command_requests import request_of
+from tests.support.messages import assert_mentions
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Agent, Setting
 from tests.support.sim.liveness import POLL_INTERVAL_S
@@ -375,7 +376,7 @@ def test_a_move_falls_back_and_fails_if_the_target_cannot_start_it(
     cluster: HostCommandWorld,
 ) -> None:
     result = cluster.do("move_process", "shop:broken", "gamma", True)
-    assert "runs on alpha instead of gamma, because gamma failed to run it" in result
+    assert_mentions(result, "on alpha", "gamma failed")
     after = cluster.pids("shop:broken")
     cluster.pass_time(SETTLE_S)
     assert cluster.pids("shop:broken") == after != {}

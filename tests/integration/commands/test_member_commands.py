@@ -18,6 +18,7 @@ from tests.support.cli.harness import run
 from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, programs, wait_copies, wait_stages
+from tests.support.messages import phrase
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -157,7 +158,10 @@ def test_a_url_with_credentials_changes_the_log_level_of_that_agent_only(
 
     wait_for(lambda: " debug " in since("debug"), desk.agent_log)
     assert since("error").splitlines()[0].endswith("level=debug")
-    assert "log level changed" not in star.hosts.by_name["hub"].agent_log()
+    assert (
+        phrase("log level changed", "agent/local_actions.py")
+        not in star.hosts.by_name["hub"].agent_log()
+    )
 
 
 def test_the_log_level_of_another_host_is_set_from_a_console_and_from_a_director(
@@ -166,10 +170,11 @@ def test_the_log_level_of_another_host_is_set_from_a_console_and_from_a_director
     desk = star.hosts.by_name["desk"]
     hub = star.hosts.by_name["hub"]
     star.run("debug loglevel warn --address hub")
-    wait_for(lambda: "log level changed level=warn" in hub.agent_log(), hub.agent_log)
+    warn, critical = (f"log level changed level={level}" for level in ("warn", "critical"))
+    wait_for(lambda: warn in hub.agent_log(), hub.agent_log)
     assert hub.rpc().supvisors.change_log_level("critical", "desk") is True
-    wait_for(lambda: "log level changed level=critical" in desk.agent_log(), desk.agent_log)
-    assert "changed level=warn" not in desk.agent_log()
-    assert "changed level=critical" not in hub.agent_log()
+    wait_for(lambda: critical in desk.agent_log(), desk.agent_log)
+    assert warn not in desk.agent_log()
+    assert critical not in hub.agent_log()
     with pytest.raises(Fault, match="BAD_NAME"):
         hub.rpc().supvisors.change_log_level("debug", "nowhere")

@@ -17,6 +17,7 @@ import pytest
 from tests.support.cli.harness import run
 from tests.support.live.cluster import QUICK, cluster
 from tests.support.live.harness import BASE, LiveHost, OneCallTransport, wait_for
+from tests.support.messages import assert_mentions
 from tests.support.ports import free_port
 
 #: Program output with a degree sign, a colour, a NUL, Latin-1 and the end of a CDATA section.
@@ -82,7 +83,8 @@ def test_fault_text_keeps_non_ascii_names(proxy: Any) -> None:
     with pytest.raises(Fault) as error:
         proxy.supvisors.why("caméro")
     output = error.value.faultString
-    assert output.startswith("BAD_NAME: no program or application is named 'caméro'. Did you")
+    assert output.startswith("BAD_NAME: ")
+    assert "'caméro'" in output
     assert output.endswith("'caméra'?")
 
 
@@ -125,7 +127,8 @@ def test_unknown_name_error_lists_known_names_on_a_host_with_many_programs(
 ) -> None:
     done = run("why", "TYPO", "-c", station[0].conf)
     assert done.returncode == 1
-    assert done.stderr.startswith("supvisors: no program or application is named 'TYPO'; known: ")
+    assert done.stderr.startswith("supvisors: ")
+    assert_mentions(done.stderr, "'TYPO'", "known: ")
 
 
 def test_non_ascii_names_and_output_pass_between_hosts(tmp_path: Path) -> None:

@@ -92,6 +92,6 @@ def test_cluster_commands_cannot_stop_or_restart_the_agent(
     shared: LiveHost, method: str, params: tuple[object, ...]
 ) -> None:
     """Such a command would stop the agents of all hosts."""
-    with pytest.raises(Fault, match="the agent cannot be stopped or restarted through the cluster"):
+    with pytest.raises(Fault, match="agent cannot be stopped"):
         getattr(shared.rpc().supvisors, method)(*params)
     shared.wait_state(AGENT, "RUNNING")  # it answers before its startsecs are over

@@ -15,6 +15,7 @@ from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.support.cli.harness import BASE, write
 from tests.support.docs.shell import NAMES, run
+from tests.support.messages import assert_mentions
 from tests.support.ports import internal_port
 from tests.support.tree import ROOT
 
@@ -84,7 +85,7 @@ def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
         tmp_path, "bash", "-c", f"{script}\ncd alpha; supvisors keys import ../{loop[1]}"
     )
     assert status == 1
-    assert "alpha printed a line that does not begin with its own name" in output_text
+    assert_mentions(output_text, "alpha printed", "own name")
     assert stores["alpha"].peers() == {}
 
 

@@ -141,10 +141,12 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
         wait_rejected("alpha", forgotten, old, new)
         wait_rejected(forgotten, "alpha", new, old)
 
+        mismatch = "bus version"
+        assert mismatch in str(hosts.status("alpha")["warnings"])
         install_bus_version(hosts.by_name[forgotten], new)
         hosts.by_name[forgotten].ctl("restart", "supvisors")
         hosts.wait_operation()
-        wait_for(lambda: "bus version" not in str(hosts.status("alpha")["warnings"]), hosts.logs)
+        wait_for(lambda: mismatch not in str(hosts.status("alpha")["warnings"]), hosts.logs)
         assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", home)) == ([home], pid)
 
 

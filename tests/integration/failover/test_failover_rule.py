@@ -15,6 +15,7 @@ from tests.support.cli.harness import run
 from tests.support.cli.init import init
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.plain_supervisord import CLIENT, SOCKET, launch, place, succeeded
+from tests.support.messages import phrase
 
 NAMES = ("api", "cache", "worker")
 PROGRAMS = f"[group:shop]\nprograms = {', '.join(NAMES)}\n" + "".join(
@@ -210,7 +211,7 @@ def test_joining_host_ignores_autostart_until_the_rule_is_removed(hosts: list[Li
     set_up(first, first)
     before = wait_running(first)
     apply(first, RULES)
-    assert "set autostart" not in set_up(second, first)
+    assert phrase("set autostart", "cli/commands/joining.py") not in set_up(second, first)
     assert_not_autostarted(second)
 
     apply(first, "<root/>")

@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from tests.support.live.harness import LiveHost, ReceivedEvents, alive, wait_for
+from tests.support.messages import phrase
 
 TWO = """
     [program:camera]
@@ -55,7 +56,7 @@ def test_next_supervisord_replaces_the_old_agent_and_adopts_its_programs(
     assert not alive(pids["supvisors"])
     assert host.agent_pid() != pids["supvisors"]
     assert host.info("radio")["pid"] == pids["radio"]
-    assert "another process is listening" not in host.log()
+    assert phrase("another process is listening", "agent/startup.py") not in host.log()
     status = host.rpc().supvisors.get_process_info("camera")
     assert status[0]["statename"] == "RUNNING"
     assert received.bodies("event", name="camera", state=100) == []

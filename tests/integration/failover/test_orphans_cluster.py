@@ -112,10 +112,7 @@ def test_orphan_is_stopped_before_failover_and_other_orphans_keep_running(watche
         status = hosts.status(observer)
         (shown,) = (p for p in status["processes"] if p["process_name"] == "cache")
         assert (shown["statename"], shown["addresses"]) == ("RUNNING", ["beta"])
-        assert any(
-            "the supervisord on beta died without stopping its programs" in line
-            for line in status["warnings"]
-        )
+        assert any("on beta" in text for text in hosts.warnings_with(observer, "supervisord_died"))
 
 
 @pytest.mark.long("live-long")

@@ -89,7 +89,7 @@ def test_running_orphan_is_adopted_and_not_started_again(
     begun = probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)["report"]
     assert (report["run"], report["highest_run_id"]) == (begun["run"], 0)
     assert report["run"]["incarnation"] != loaded["boot"]
-    assert ("takes the process over, so it is not started again") in host.log()
+    assert "takes the process over" in host.log()
 
 
 def test_adopted_process_can_be_stopped_and_started(

@@ -25,6 +25,7 @@ from tests.support.live.health_checks import (
     frozen,
     running_shop,
 )
+from tests.support.messages import phrase
 from tests.support.ports import free_port
 from tests.support.runner.requirements import find_program
 
@@ -136,7 +137,7 @@ def test_log_check_names_the_cause_and_the_fix_if_stdout_is_unreadable(shop: Sho
     shop.start("device", "unlogged")
     hint = "Hint: set stdout_logfile to a regular file"
     shop.wait("device", "WAITING", f"stdout cannot be read: /dev/null: not a regular file. {hint}")
-    assert "not found" not in shop.health("device")[-1]["reason"]
+    assert phrase("not found", "agent/checks/monitor.py") not in shop.health("device")[-1]["reason"]
     shop.wait("unlogged", "WAITING", f"stdout cannot be read: no log file. {hint}")
     wait_for(lambda: "shop:device is not checked" in shop.warnings(), every_s=0.1)
     assert "shop:unlogged" not in shop.warnings()  # its text may be meant for stderr

@@ -13,6 +13,7 @@ from supvisors.core.reconciler.model import PENDING_MAX
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.live.large_cluster import Shape, launched
 from tests.support.live.members import PROCESSES
+from tests.support.messages import phrase
 
 pytestmark = pytest.mark.also_in("live-long")
 
@@ -57,5 +58,5 @@ def test_overloaded_master_admits_all_hosts_and_keeps_its_lease(tmp_path: Path) 
             os.kill(pid, signal.SIGCONT)
             time.sleep(0.02)
         cluster.wait_starts(timeout_s=300)
-        assert cluster.logged("master lease released") == 0
+        assert cluster.logged(phrase("master lease released", "core/cluster/lease.py")) == 0
         assert cluster.silent_count() == 0

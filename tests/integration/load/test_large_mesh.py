@@ -10,6 +10,7 @@ import pytest
 from tests.support.live.cluster import EVERY_S
 from tests.support.live.harness import LiveHost, descriptors, wait_for
 from tests.support.live.mesh import peers_of, running, write_mesh
+from tests.support.messages import phrase
 
 pytestmark = pytest.mark.needs("open-files")
 
@@ -48,4 +49,4 @@ def test_address_list_beyond_the_file_limit_is_rejected_with_the_maximum_size(
     assert FILE_LIMIT_ERROR in reported
     assert "set minfds = 1488 in [supervisord]" in reported
     host.conf.write_text(host.conf.read_text().replace("nodaemon", "minfds = 1488\nnodaemon"))
-    assert "open files" not in check(host).stdout
+    assert phrase("open files", "daemon/file_limit.py") not in check(host).stdout

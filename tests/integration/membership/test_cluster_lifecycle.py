@@ -26,6 +26,7 @@ from tests.support.live.harness import BASE, wait_for
 from tests.support.live.managed import managed, programs
 from tests.support.live.nats_admin import replace_server, wait_replicated
 from tests.support.live.nats_setup import CLUSTER_NAME, servers
+from tests.support.messages import internal_errors
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 
@@ -303,9 +304,9 @@ def lifecycle(tmp_path: Path) -> Iterator[Lifecycle]:
         ExitStack() as stack,
     ):
         yield Lifecycle(hosts, nats_servers, stack)
-        assert not any(
-            "internal error" in log.read_text() for log in tmp_path.glob("*/agent.log")
-        ), hosts.logs()
+        assert not any(internal_errors(log.read_text()) for log in tmp_path.glob("*/agent.log")), (
+            hosts.logs()
+        )
 
 
 def begin_as_a_mesh(lifecycle: Lifecycle) -> None:

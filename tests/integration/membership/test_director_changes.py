@@ -19,6 +19,7 @@ from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import CLUSTER_NAME, as_user, nats_options, servers
+from tests.support.messages import internal_errors
 
 pytestmark = [pytest.mark.slow, pytest.mark.long("live-long")]
 
@@ -165,4 +166,4 @@ def test_directors_grow_to_five_and_are_all_replaced_without_touching_a_program(
     assert pid_of(hosts, "shop:job", "m3")
     assert (pid_of(hosts, "shop:db", "m1"), pid_of(hosts, "shop:web", "d1")) == pids
     assert not re.search("spawned: '(db|web)'", hosts.by_name["m2"].log())
-    assert "internal error" not in hosts.logs()
+    assert not internal_errors(hosts.logs())

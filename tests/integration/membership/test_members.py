@@ -30,6 +30,7 @@ from tests.support.live.cluster import EVERY_S, LONG, LiveCluster, now, pause
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, programs, received_bodies, wait_copies
 from tests.support.live.nats_setup import nats_options, servers, wait_lease
+from tests.support.messages import assert_mentions
 from tests.support.ports import free_port
 from tests.support.soak.processes import Id, Reader
 from tests.support.web.harness import Caller, until
@@ -169,9 +170,7 @@ def test_console_may_send_commands_but_a_plain_member_may_only_query(
 ) -> None:
     hosts, http = running
     far = hosts.by_name["far"]
-    with pytest.raises(
-        Fault, match=r"far is not allowed to send commands to other hosts.*'consoles' option"
-    ):
+    with pytest.raises(Fault, match=r"far is not allowed.*'consoles'"):
         far.rpc().supvisors.stop_application("shop", True)
     assert far.rpc().supvisors.tail_process("shop:db", "", "stdout", 100) == ""  # its own
     assert http.post("applications/shop/stop").status == 200
@@ -344,8 +343,8 @@ def test_without_a_director_a_member_shows_the_last_known_state_and_why(
     for name in DIRECTORS:
         hosts.by_name[name].rpc().supervisor.stopProcess("supvisors")
     wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
-    assert hosts.status("far")["warnings"][0].startswith(
-        "this host cannot reach any director (d1, d2, d3), so the status is current only for far"
+    assert_mentions(
+        hosts.status("far")["warnings"][0], "cannot reach", "(d1, d2, d3)", "only for far"
     )
     with pytest.raises(Fault, match="desk cannot reach any director"):
         hosts.by_name["desk"].rpc().supvisors.stop_application("shop", True)

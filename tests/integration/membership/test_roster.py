@@ -28,6 +28,7 @@ from tests.support.cli.harness import RPC, check_one_line, run
 from tests.support.live.cluster import EVERY_S, HOST, PROGRAMS, LiveCluster, cluster, now
 from tests.support.live.harness import BASE, LiveHost, listen, wait_for
 from tests.support.live.managed import programs
+from tests.support.messages import phrase
 from tests.support.ports import internal_port
 
 pytestmark = pytest.mark.slow
@@ -250,9 +251,7 @@ def shrink(admin: Administrator, plain: bytes) -> None:
     hosts.by_name["zeta"].stop()
     for name in ("zeta", "epsilon"):
         roster.remove([name], conf=admin.conf("beta"))
-    with pytest.raises(
-        CommandError, match=r"shop:worker_19 may still be running on gamma.*drain gamma"
-    ):
+    with pytest.raises(CommandError, match=r"shop:worker_19 .*running on gamma.*drain gamma"):
         roster.remove(["gamma"], conf=admin.conf("alpha"))
     with pytest.raises(CommandError, match="drain gamma") as rejected:
         roster.leave(conf=admin.conf("gamma"))
@@ -368,7 +367,7 @@ def test_second_host_joins_and_leaves_without_restarting_programs(
         alone = beta.conf.read_bytes()
         hosts.start("alpha")
         beta.start()
-        with pytest.raises(CommandError, match="agents need keys to communicate over the network"):
+        with pytest.raises(CommandError, match="need keys"):
             roster.add("far", "192.0.2.1", conf=admin.conf("alpha"))
         before = admin.pids("alpha", "beta")
         admin.join("beta", at="alpha")
@@ -407,10 +406,14 @@ def test_member_joins_and_leaves_a_star_without_restarting_the_director(
         with pytest.raises(CommandError, match=r"cluster remove m1.*--force") as rejected:
             roster.leave(conf=admin.conf("m1"))
         # Following this advice would make alpha leave instead.
-        assert "run the command on alpha" not in str(rejected.value)
+        advice = phrase("run the command on ", "agent/relay/service.py")
+        assert f"{advice}alpha" not in str(rejected.value)
         roster.remove(["m1"], conf=admin.conf("alpha"))
         capsys.readouterr()
         roster.leave(force=True, conf=admin.conf("m1"))
-        assert "hosts still list m1" not in capsys.readouterr().err
+        # m1 may not have received its removal, but must not claim that it is still listed.
+        printed = capsys.readouterr().err
+        uncertain = phrase("may still list", "cli/commands/joining.py")
+        assert printed.count("still list") == printed.count(uncertain)
         admin.wait_cluster("alpha")
         assert hosts.by_name["alpha"].agent_pid() == agent

@@ -35,6 +35,7 @@ from tests.support.live.nats_admin import (
     wait_replicated,
 )
 from tests.support.live.nats_setup import as_user, nats_options, servers
+from tests.support.messages import phrase
 from tests.support.ports import free_port
 from tests.support.runner.requirements import find_program
 from tests.support.web.harness import Caller
@@ -250,7 +251,8 @@ def test_after_a_replacement_the_cluster_survives_the_loss_of_another_server(
 
     wait_for(master_starts_a_program, cluster.warnings, every_s=1)
     nats_servers.start(1)
-    assert "was restored" not in cluster.hosts.by_name[DIRECTOR].agent_log()
+    restored = phrase("was restored", "core/replication/streamed.py")
+    assert restored not in cluster.hosts.by_name[DIRECTOR].agent_log()
 
 
 def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: NatsCluster) -> None:

@@ -151,6 +151,4 @@ def test_the_stream_catches_up_after_a_full_disk(tmp_path: Path, store: Path) ->
             return sum(event.body.name == "radio" for event in stored)
 
         wait_for(lambda: of_radio() == 7 * 4, lambda: str(of_radio()), every_s=ROUND_S)
-        wait_for(
-            lambda: "not yet stored" not in str(hosts.status(NAME)["warnings"]), every_s=ROUND_S
-        )
+        wait_for(lambda: not hosts.warnings_with(NAME, "nats_events_delayed"), every_s=ROUND_S)

@@ -30,6 +30,7 @@ from tests.support.live.nats_cluster import (
 from tests.support.live.netkeys import NAMES, make_keys
 from tests.support.live.netns import NetCluster, net_cluster
 from tests.support.live.netns_nats import PORT, SERVERS, net_servers
+from tests.support.messages import phrase
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("netns"), pytest.mark.also_in("live-long")]
 
@@ -136,7 +137,7 @@ def test_nats_cluster_converges_after_a_partition(
             hosts.net.heal()
             _wait_healed(observer, now())
             pause(LIMIT_S)
-        assert not observer.lines("host fenced")
+        assert not observer.lines(phrase("host fenced", "core/cluster/membership.py"))
 
 
 def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fence: bool) -> None:
@@ -185,7 +186,8 @@ def test_programs_of_a_killed_supervisord_are_not_duplicated_while_nats_is_unrea
 
         def wait_spared(fragment: str) -> None:
             def is_reported() -> bool:
-                assert not observer.lines("host lost"), observer.recent_logs()
+                lost = phrase("host lost", "core/cluster/host_loss.py")
+                assert not observer.lines(lost), observer.recent_logs()
                 return fragment in "".join(hosts.status(master)["warnings"])
 
             wait_for(is_reported, observer.recent_logs, every_s=ROUND_S)
@@ -204,7 +206,7 @@ def test_programs_of_a_killed_supervisord_are_not_duplicated_while_nats_is_unrea
             wait_spared(f"the agent on {name} is down (running but unreachable)")
             hosts.net.heal()
             observer.wait_converged()
-        assert "cannot listen" not in host.log()
+        assert phrase("cannot listen", "supervision/liveness_probe.py") not in host.log()
 
 
 @pytest.mark.long("live-long")
@@ -237,4 +239,5 @@ def test_each_program_starts_once_if_the_network_comes_up_late(
             hosts.net.attach(name)
         _wait_healed(observer, now())
         assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES)
-        assert not observer.lines("host fenced"), observer.recent_logs()
+        fenced = phrase("host fenced", "core/cluster/membership.py")
+        assert not observer.lines(fenced), observer.recent_logs()

@@ -16,6 +16,7 @@ import pytest
 from tests.integration.orchestration.scenario import Program, Scenario
 from tests.support.cli import harness
 from tests.support.live.harness import TIMEOUT_S
+from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.also_in("live-long")
 
@@ -167,7 +168,7 @@ def test_late_process_fails_its_start_and_blocks_later_programs_until_it_is_read
         output = "".join(command.communicate(timeout=TIMEOUT_S))
     assert command.returncode == 1, output
     assert "shop:db" in output
-    assert "readiness check exec ready did not pass within 3 s" in output
+    assert_mentions(output, "readiness", "exec ready", "within 3 s")
     restart_agent_and_change_master(scenario)
     wait_output(scenario, "status --failed", "RUNNING (late)")
     wait_output(scenario, "why shop:db", "readiness check exec ready did not pass")

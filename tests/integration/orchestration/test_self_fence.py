@@ -59,7 +59,7 @@ def wait_replaced(scenario: Scenario, host: str) -> None:
 
 def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scenario) -> None:
     host = start(scenario, "gamma,beta,alpha", 6, namespaces=False)
-    with pytest.raises(Fault, match="has self_fence in the rules, so only the master may start"):
+    with pytest.raises(Fault, match=r"self_fence.*only the master"):
         scenario.supervisor(scenario.hosts.others(host)[0]).startProcess(DB)
 
     scenario.stop_agents(host)

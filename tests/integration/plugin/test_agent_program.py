@@ -20,6 +20,7 @@ import pytest
 from supvisors.domain.model import ProcessState
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.probe import Probe
+from tests.support.messages import assert_mentions, internal_errors, phrase
 
 STARTING = ProcessState.STARTING
 RUNNING = ProcessState.RUNNING
@@ -220,10 +221,7 @@ def test_fact_10_only_the_agent_may_connect_to_the_socket_of_the_plugin(
         other_client.connect(str(path))
         other_client.settimeout(10)
         assert other_client.recv(1) == b""
-    assert (
-        f"refused a connection to the plugin's socket from process {os.getpid()}: only the agent "
-        "may connect"
-    ) in host.log()
+    assert_mentions(host.log(), "refused", f"process {os.getpid()}:", "only the agent")
     assert probe.do("stop", namespec="sleeper") == ("", "")
 
 
@@ -289,7 +287,7 @@ def test_a_socket_that_cannot_be_created_is_reported_and_retried(
     obstacle.rmdir()
     host.wait_ready()
     assert host.stop() == 0
-    assert "inside the plugin" not in host.log()
+    assert not internal_errors(host.log())
     assert list(host.tmpdir.iterdir()) == []
 
 
@@ -305,7 +303,7 @@ def test_an_agent_that_is_slow_to_start_is_not_replaced(host: LiveHost) -> None:
     """
     )
     host.start()
-    assert "killed and restarted" not in host.log()
+    assert phrase("killed and restarted", "plugin/agent_program.py") not in host.log()
 
 
 @pytest.mark.parametrize(("startsecs", "state"), [(1, "RUNNING"), (600, "STARTING")])

@@ -13,6 +13,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.live.harness import LiveHost, wait_for
+from tests.support.messages import assert_mentions
 
 PACER = """
     [program:pacer]
@@ -40,6 +41,9 @@ WITH_SHORT_BACKOFF = """
     [rpcinterface:short_backoff]
     supervisor.rpcinterface_factory = short_backoff:make_rpcinterface
 """
+
+#: Logged after five quick exits in a row.
+LONG_BACKOFF = "retrying in 0.8 s"
 
 
 def kill(host: LiveHost, number: int = signal.SIGKILL) -> int:
@@ -87,7 +91,7 @@ def test_agent_restarts_after_thirty_kills_at_varying_intervals(
         kill(host)
     host.wait_ready()
     assert "FATAL" not in host.log()
-    assert "retrying in 0.8 s" not in host.log(), "the short back-off applies"
+    assert LONG_BACKOFF not in host.log(), "the short back-off applies"
 
 
 def test_agent_restarts_with_backoff_after_five_quick_kills(host: LiveHost) -> None:
@@ -96,7 +100,7 @@ def test_agent_restarts_with_backoff_after_five_quick_kills(host: LiveHost) -> N
     for _ in range(5):
         kill(host)
     host.wait_ready()
-    assert "5 times in a row, retrying in 0.8 s" in host.log()
+    assert_mentions(host.log(), "5 times", LONG_BACKOFF)
     assert "FATAL" not in host.log()
 
 

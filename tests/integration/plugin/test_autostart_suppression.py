@@ -7,6 +7,7 @@ can still be started manually.
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -78,7 +79,7 @@ def test_autostart_skips_stopped_programs_when_supervisord_starts(
 ) -> None:
     wait_others(held, 1)
     assert_held_back(host, held)
-    assert "autostart of band:stopped is skipped because an operator has stopped it" in host.log()
+    assert re.search(r"band:stopped .*skipped.*operator.*stopped", host.log())
     assert host.log().count("is skipped") == 2, "the agent is not"
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.cli.harness import COMMAND
 from tests.support.live.harness import LiveHost, descriptors, wait_for
+from tests.support.messages import internal_errors
 from tests.support.web.harness import running
 
 PROGRAMS = """
@@ -42,7 +43,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveHost]:
     try:
         host.start()
         yield host
-        assert "internal error inside the plugin" not in host.log()
+        assert not internal_errors(host.log())
     finally:
         host.clean()
 

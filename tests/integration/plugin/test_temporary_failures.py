@@ -15,6 +15,7 @@ from supvisors.cli.top.port_reader import LIVE, PortReader
 from tests.support.cli.harness import run
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.status_check import status_check, wait_check_fails
+from tests.support.messages import phrase
 from tests.support.ports import internal_port
 from tests.support.web.harness import HTTP_PROGRAM, PROGRAMS, hosted, make_certificate, receiving
 
@@ -70,7 +71,7 @@ def test_earlier_start_retries_on_a_busy_port_are_not_reported_as_a_crash_loop(
             host.start(ready=False)
         wait_for(lambda: host.agent_log().count("cannot start yet") >= 3, host.agent_log)
     host.wait_ready()
-    assert "crash loop" not in status_check(host)[1]
+    assert phrase("crash loop", "core/explain/process_diagnosis.py") not in status_check(host)[1]
 
 
 def test_programs_are_managed_while_the_event_port_is_held_and_its_clients_recover(
@@ -146,9 +147,10 @@ def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(host
     in_namespace("ip", "address", "add", "192.0.2.7/32", "dev", "lo")
     host.wait_ready()  # the cluster does not wait for event_host
 
-    wait_check_fails(host, RETRYING, "two.invalid does not resolve")
+    unresolved = "does not resolve"
+    wait_check_fails(host, RETRYING, f"two.invalid {unresolved}")
     assert run("absent", "two", "-c", host.conf).returncode == 0
-    assert "does not resolve" not in wait_check_fails(host, RETRYING, "event_host", "192.0.2.8")
+    assert unresolved not in wait_check_fails(host, RETRYING, "event_host", "192.0.2.8")
     wait_check_fails(host, RETRYING, "http_certificate", "No such file")
     make_certificate(host.directory, "server")
     wait_check_fails(host, RETRYING, "http_host", "192.0.2.9")

@@ -79,7 +79,7 @@ def test_applied_rules_reach_every_host_and_survive_failures(tmp_path: Path, top
         pid = pid_of(hosts, RADIO, caller)
 
         api = hosts.by_name[caller].rpc().supvisors
-        with pytest.raises(Fault, match="bta is not a host of this cluster"):
+        with pytest.raises(Fault, match="bta is not a host"):
             api.apply_rules(rules(2, "bta"))
         if "far" in hosts.names:
             with pytest.raises(Fault, match="far is not allowed"):
@@ -106,6 +106,11 @@ def test_applied_rules_reach_every_host_and_survive_failures(tmp_path: Path, top
         assert pid_of(hosts, RADIO, caller) == pid
 
 
+def unapplied(hosts: LiveCluster, name: str) -> str:
+    """Return the warnings on a host about rules files that differ from the active rules."""
+    return "\n".join(hosts.warnings_with(name, "rules_file_not_applied"))
+
+
 def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
     options = f"{QUICK}\nrules_file = %(here)s/rules.xml\nstate_dir = %(here)s/state"
     written = programs({"station": ("radio",)})
@@ -118,7 +123,7 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
 
         # The old files are outdated on purpose, and must not come back by default.
         beta.apply_rules(rules(2))
-        assert "not in use" not in warnings(hosts, "beta")
+        assert not unapplied(hosts, "beta")
         with pytest.raises(Fault, match="older than the active rules"):
             beta.apply_rules()
 
@@ -129,23 +134,23 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         hosts.by_name["beta"].ctl("restart", "supvisors")
         hosts.wait_operation()
         assert loading(hosts, "beta") == 2
-        wait_for(lambda: f"{files['beta']} is not in use" in warnings(hosts, "alpha"), hosts.logs)
+        wait_for(lambda: str(files["beta"]) in unapplied(hosts, "alpha"), hosts.logs)
 
         # The untouched file of the other host causes no warning, and cannot undo the change.
         files["beta"].write_text(rules(3).replace("</root>", '<application name="new"/></root>'))
         assert "applied on alpha, beta" in run(hosts, "beta", "rules", "apply", "--yes").stdout
         assert "- application new" in run(hosts, "alpha", "rules", "apply", "--yes").stderr
-        wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)
+        wait_for(lambda: not unapplied(hosts, "alpha"), hosts.logs)
 
         # The preview of an edited file shows what it would remove.
         files["alpha"].write_text("<root/>")
         preview = run(hosts, "alpha", "rules", "apply").stdout
         assert f"{files['alpha']} on alpha" in preview
         assert "including failover: station" in preview
-        assert f"{files['alpha']} is not in use" in warnings(hosts, "alpha")
+        assert str(files["alpha"]) in unapplied(hosts, "alpha")
         assert [loading(hosts, name) for name in hosts.names] == [3, 3]
         files["alpha"].unlink()
-        wait_for(lambda: "not in use" not in warnings(hosts, "alpha"), hosts.logs)
+        wait_for(lambda: not unapplied(hosts, "alpha"), hosts.logs)
 
 
 @pytest.mark.long("live-long")
@@ -155,9 +160,10 @@ def test_warns_in_nats_mode_if_the_rules_file_names_an_unknown_host(tmp_path: Pa
         options = f"{nats_options(nats_servers, 'alpha')}\nrules_file = {tmp_path}/rules.xml"
         with cluster(tmp_path, names=("alpha",), options=options) as hosts:
             hosts.start()
-            assert "have not joined the cluster: bta" in warnings(hosts, "alpha")
+            (warning,) = hosts.warnings_with("alpha", "rules_host_unknown")
+            assert "bta" in warning
             hosts.by_name["alpha"].rpc().supvisors.apply_rules(rules(1, "alpha"))
-            assert "have not joined" not in warnings(hosts, "alpha")
+            assert not hosts.warnings_with("alpha", "rules_host_unknown")
 
 
 CLASSIC_RULES: Final = """<root><application name="station"><start_sequence>1</start_sequence>
@@ -194,7 +200,7 @@ def test_classic_files_form_one_set_of_rules_that_can_be_stored(tmp_path: Path) 
         (tmp_path / "alpha" / "rules_b.xml").write_text(MODEL.format(2))
         assert api.apply_rules()["hosts"] == dict.fromkeys(hosts.names, "applied")
         assert str(tmp_path / "beta" / "rules_") not in warnings(hosts, "beta")
-        assert f"{tmp_path / 'alpha'}/rules_b.xml is not in use" not in warnings(hosts, "alpha")
+        assert str(tmp_path / "alpha" / "rules_b.xml") not in unapplied(hosts, "alpha")
 
         # The stored rules do not depend on the files.
         for file in (tmp_path / "beta").glob("rules_*.xml"):

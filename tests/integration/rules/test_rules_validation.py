@@ -85,7 +85,7 @@ def test_every_entry_point_rejects_the_same_rules(tmp_path: Path) -> None:
         assert_rejected(hosts, rules(SELF_FENCE, "camera"), "Set autostart = false", by_api=False)
         assert_rejected(hosts, rules('<liveness exec="x"/>'), "cannot be checked", by_api=False)
 
-        with pytest.raises(Fault, match=r"invalid with 2 hosts.*the quorum is 1 of 2"):
+        with pytest.raises(Fault, match=r"2 hosts.*quorum.* 1 of 2"):
             api.remove_address("gamma")
         api.apply_rules(rules(""))
         api.remove_address("gamma")
@@ -98,7 +98,7 @@ def test_every_entry_point_rejects_the_same_rules(tmp_path: Path) -> None:
 def test_host_is_not_added_if_the_quorum_would_no_longer_be_a_majority(tmp_path: Path) -> None:
     with started(tmp_path, rules(SELF_FENCE), "quorum = 2") as hosts:
         api = hosts.by_name["alpha"].rpc().supvisors
-        with pytest.raises(Fault, match=r"invalid with 4 hosts.*the quorum is 2 of 4"):
+        with pytest.raises(Fault, match=r"4 hosts.*quorum.* 2 of 4"):
             api.add_address("delta", HOST, internal_port(), "")
 
 

@@ -43,14 +43,11 @@ def test_only_a_director_may_start_and_stop_programs_on_other_hosts(tmp_path: Pa
             hosts.names, "beta"
         )
         alpha, beta = (hosts.by_name[name].rpc().supvisors for name in ("alpha", "beta"))
-        with pytest.raises(
-            Fault,
-            match=r"alpha is not a director.*run the command on one of beta",
-        ):
+        with pytest.raises(Fault, match=r"alpha is not a director.*Hint: .*beta"):
             alpha.start_process("CONFIG", "shop:db", "", True)
         assert beta.start_process("CONFIG", "shop:db", "", True) is True
         wait_copies(hosts, "shop:db", ["gamma"])
-        with pytest.raises(Fault, match=r"alpha is not a director.*on one of beta"):
+        with pytest.raises(Fault, match=r"alpha is not a director.*Hint: .*beta"):
             alpha.stop_process("shop:db", True)
         wait_copies(hosts, "shop:db", ["gamma"])
 

@@ -19,6 +19,7 @@ from tests.support.cli.harness import run
 from tests.support.live.cluster import EVERY_S, QUICK, LiveCluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import copies, managed, programs, wait_copies
+from tests.support.messages import internal_errors
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -73,6 +74,7 @@ def test_commands_work_when_a_name_has_a_control_character(hosts: LiveCluster) -
 
 
 def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: LiveCluster) -> None:
+    too_long = "too long"
     add_group(hosts, "odd", f"process_name = {'x' * 1001}")
 
     def warnings(name: str) -> str:
@@ -81,14 +83,14 @@ def test_member_reports_a_program_that_directors_reject_and_recovers(hosts: Live
     for name in NAMES:
         wait_for(
             lambda name=name: (
-                "name is too long in the process 'odd:xxx" in warnings(name).replace("\\", "")
+                f"name is {too_long} in the process 'odd:xxx" in warnings(name).replace("\\", "")
             ),  # type: ignore[misc]
             hosts.logs,
             20,
             EVERY_S,
         )
     hosts.by_name["m1"].rpc().supervisor.removeProcessGroup("odd")
-    wait_for(lambda: "too long" not in warnings("d1"), lambda: warnings("d1"), every_s=EVERY_S)
+    wait_for(lambda: too_long not in warnings("d1"), lambda: warnings("d1"), every_s=EVERY_S)
     assert copies(hosts, "shop:db") == ["m1"]
     hosts.by_name["d1"].rpc().supvisors.stop_application("shop")
     assert copies(hosts, "shop:db") == []
@@ -113,6 +115,6 @@ def test_director_starts_with_invalid_values_of_a_member_on_disk(hosts: LiveClus
 
     director.start()
     director.wait_state("shop:db", "RUNNING")  # after the probes of m1
-    assert "internal error" not in director.agent_log()
+    assert not internal_errors(director.agent_log())
     assert not list(Path(state_dir).glob("*.damaged"))
     assert "made" not in [each["application_name"] for each in hosts.status("d1")["applications"]]

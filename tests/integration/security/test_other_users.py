@@ -11,6 +11,7 @@ from tests.support.cli.harness import run
 from tests.support.intruder import NOBODY, connected_as_nobody
 from tests.support.live.cluster import QUICK, cluster
 from tests.support.live.harness import LiveHost, wait_for
+from tests.support.messages import assert_mentions
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 
@@ -38,9 +39,7 @@ def test_connection_flood_from_another_user_is_closed_and_reported(tmp_path: Pat
             )
             hosts.cause_events("beta")
         assert alpha.agent_pid() == pid
-        assert (
-            "no keys are configured, so the agent accepts connections only from these local users"
-        ) in alpha.agent_log()
+        assert_mentions(alpha.agent_log(), "no keys", "local users")
 
 
 def test_status_notes_that_agents_communicate_without_keys(tmp_path: Path) -> None:

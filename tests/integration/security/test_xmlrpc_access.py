@@ -17,6 +17,7 @@ from supvisors.domain.model import ProcessState
 from supvisors.domain.runs import BY_COMMAND, BY_LOCAL_COMMAND
 from tests.support.live.harness import BASE, LiveHost
 from tests.support.live.probe import Probe
+from tests.support.messages import assert_mentions
 from tests.support.ports import free_port
 
 FACTORY = "supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface\n"
@@ -68,7 +69,7 @@ def test_xmlrpc_commands_option_limits_the_calls_of_each_http_server(
                 assert bool(words) is bool(text)
         assert over_tcp.system.listMethods() == host.rpc().system.listMethods()
     assert ("supvisors: xmlrpc_commands" in host.log()) is ("lan" in option)
-    assert "is ignored" not in host.log()
+    assert ("xmlrpc_commands" in host.log()) is ("lan" in option), "a valid value causes no warning"
 
 
 LOGIN = {"Authorization": "Basic " + b64encode(b"me:secret").decode()}
@@ -118,18 +119,14 @@ def test_cross_site_browser_requests_cannot_control_the_cluster(
     If it stops a program with Supervisor's own commands, the stop applies to one host only.
     """
     unguarded, guarded = ports
-    assert "start_args is refused: this HTTP server has no password" in fault_text(
-        unguarded, "start_args", "sleeper", "--evil"
-    )
+    refused = fault_text(unguarded, "start_args", "sleeper", "--evil")
+    assert_mentions(refused, "start_args", "refused", "no password")
     for port, login in ((unguarded, {}), (guarded, LOGIN)):
         for method in ("get_address_info", "fence"):
             sent = fault_text(port, method, "beta", Origin="http://evil.example", **login)
-            assert (
-                f"{method} is refused: the request came from a web page at 'http://evil.example'"
-                in sent
-            )
+            assert_mentions(sent, method, "refused", "'http://evil.example'")
             rebound = fault_text(port, method, "beta", Host=f"evil.example:{port}", **login)
-            assert f"{method} is refused: the request was sent to 'evil.example:{port}'" in rebound
+            assert_mentions(rebound, method, "refused", f"'evil.example:{port}'")
         own = f"localhost:{port}"
         assert not fault_text(
             port, "get_address_info", "beta", Host=own, Origin=f"http://{own}", **login

@@ -19,6 +19,7 @@ import pytest
 from supvisors.bus.nats.server_conf import Role
 from supvisors.config import BUS_PORT_OFFSETS
 from tests.support.live.harness import TIMEOUT_S, alive, wait_for
+from tests.support.messages import phrase
 
 #: Environment variable by which the processes of a demo are found.
 MARK = "SUPVISORS_DEMO_TEST"
@@ -131,7 +132,8 @@ def test_demo_shows_all_kinds_of_programs_and_exits_after_its_time_limit(
         r"application +station +RUNNING",
     ):
         assert re.search(shown, demo.text(), re.M), f"{shown}\n{demo.text()}"
-    assert "the demo kills" not in demo.text(), "the only host must not be killed"
+    kills = phrase("the demo kills", "cli/demo/tour.py")
+    assert kills not in demo.text(), "the only host must not be killed"
     assert "Traceback" not in demo.text()
     demo.check_nothing_left()
 
@@ -171,7 +173,8 @@ def test_demo_prints_the_events_of_a_stop_a_failover_and_a_conflict(
     assert demo.has(r"process +station:camera +RUNNING +on alpha, beta, gamma$")
     assert demo.has(r"process +station:camera +RUNNING +on alpha, gamma$")
     assert demo.has(r"process +shop:database +FATAL")
-    assert not demo.has("skips a step|click it|look at")
+    for text in ("skips a step", "click it", "look at"):
+        assert not demo.has(phrase(text, "cli/demo/tour.py"))
     assert demo.has(LOADED)
 
     pids = demo.descendants()

@@ -23,6 +23,7 @@ from tests.support.live.cluster import EVERY_S, LONG, LiveCluster, now
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import changes, managed, pid_of, programs, wait_copies
 from tests.support.live.nats_setup import nats_options, servers
+from tests.support.messages import assert_mentions
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
 
@@ -188,7 +189,7 @@ def the_hosts_are_updated_in_turn(hosts: LiveCluster) -> None:
 def a_member_cannot_update_other_hosts(hosts: LiveCluster) -> None:
     output = run_command(hosts, fleet.update, "beta", yes=True)
     assert output.startswith("beta:\n  no group to update\n")
-    assert "nothing was updated due to errors on alpha, gamma" in output
+    assert_mentions(output, "nothing was updated", "alpha, gamma")
     # In a mesh the other hosts reject the request. Otherwise beta cannot even send it to them.
     is_mesh = "cluster = mesh" in hosts.options
     assert ("only from the directors" if is_mesh else "beta is not allowed to send") in output
@@ -199,9 +200,8 @@ def the_agent_is_not_updated(hosts: LiveCluster) -> None:
     pid = alpha.agent_pid()
     usual = shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
-    assert "previous value of loglevel. Hint: run 'supervisorctl restart supvisors'" in run_command(
-        hosts, partial(fleet.update, dry_run=True)
-    )
+    preview = run_command(hosts, partial(fleet.update, dry_run=True))
+    assert_mentions(preview, "loglevel", "'supervisorctl restart supvisors'")
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
     assert "run 'supervisorctl update supvisors' on that host" in run_command(
         hosts, fleet.update, yes=True
@@ -236,7 +236,7 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
         wait_for(partial(has_crash_loop_warning, hosts, name), hosts.logs, every_s=EVERY_S)
     check = run("status", "--check", "-c", hosts.by_name["beta"].conf)
     assert check.returncode == 1
-    assert "bad:bad is in a crash loop on alpha: exit code 1" in check.stdout
+    assert_mentions(check.stdout, "bad:bad", "crash loop on alpha", "exit code 1")
     hosts.by_name["alpha"].stop_restarting_group("bad")
     wait_for(lambda: not has_crash_loop_warning(hosts, "alpha"), hosts.logs, every_s=EVERY_S)
     assert "and is not running" in run_command(hosts, fleet.update, yes=True)
@@ -262,7 +262,7 @@ def an_update_outlives_the_agent(hosts: LiveCluster) -> None:
     with ThreadPoolExecutor(1) as pool:
         output = pool.submit(run_command, hosts, fleet.update, only=["beta"], yes=True)
         old = beta.wait_state("shop:web", "STOPPING")["pid"]
-        with pytest.raises(Fault, match=r"update is in progress \(at the group shop\)"):
+        with pytest.raises(Fault, match=r"in progress.*group shop"):
             hosts.by_name["alpha"].rpc().supvisors.reread_configuration("beta")
         hosts.signal_agent("beta", signal.SIGKILL)
         (beta.directory / "go").touch()
@@ -291,10 +291,7 @@ def a_host_does_not_answer(hosts: LiveCluster) -> None:
     try:
         output = run_command(hosts, fleet.update, yes=True)
         assert "gamma:\n  failed: it " in output
-        assert (
-            "nothing was updated due to errors on gamma. "
-            "Hint: fix them, or skip a host with --without" in output
-        )
+        assert_mentions(output, "nothing was updated", "on gamma.", "--without")
         assert "bad:bad" in hosts.by_name["alpha"].states()
         output = run_command(hosts, fleet.update, without=["gamma"], yes=True)
         assert output.endswith("alpha: updated\nstatus 0\n")

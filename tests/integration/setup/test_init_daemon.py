@@ -27,6 +27,7 @@ from tests.support.forked import run_forked
 from tests.support.intruder import common_directory
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.plain_supervisord import CLIENT, DAEMON, SOCKET, launch, place, succeeded
+from tests.support.messages import phrase
 from tests.support.ports import free_port, internal_port
 
 SECRET = "Tr0ub4dor"
@@ -81,7 +82,7 @@ def test_join_and_a_second_init_serve_the_web_ui_on_the_network(host: LiveHost) 
     assert "http_" not in host.conf.read_text().partition("[supvisors]")[2]
     output = succeeded(init(host.conf, "--web", "network"))
     assert output.index("update supvisors supvisors_http") < output.index("supvisors ui")
-    assert "add each further host" not in output
+    assert phrase("add each further host", "cli/commands/init.py") not in output
     check_one_line(init(host.conf, "--web", "off"), 1, "http_port")
     host.ctl("update", "supvisors", "supvisors_http")
     wait_for(lambda: run("ui", "--no-browser", "-c", host.conf).stdout.startswith("https:"))
@@ -115,7 +116,7 @@ def test_messages_do_not_show_the_daemons_variables(host: LiveHost) -> None:
         done = run(*command.split(), "-c", host.conf)
         output = done.stdout + done.stderr
         assert "ENV_PASS" in output
-        assert "not defined" not in output
+        assert phrase("not defined", "text/expansion.py") not in output
         assert SECRET.lower() not in output.lower()
 
 
@@ -186,7 +187,8 @@ def test_check_looks_for_a_check_command_in_the_daemons_directory(host: LiveHost
     write(host.directory, f'<root><application name="a">{rule}</application></root>', "r.xml")
     text = "[supvisors]\nrules_file = r.xml\n[supvisors_check:ping]\ncommand = ./ping\n"
     host.conf.write_text(f"{DAEMON}{SOCKET}{RPC}{text}[program:a]\ncommand = a\ndirectory = app")
-    assert "command is missing" not in succeeded(run("check", "-c", host.conf))
+    missing = phrase("command is missing", "cli/setup/health_checks.py")
+    assert missing not in succeeded(run("check", "-c", host.conf))
 
 
 def test_ordinary_values_of_the_daemons_variables_do_not_garble_messages(host: LiveHost) -> None:

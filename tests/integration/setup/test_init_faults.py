@@ -125,8 +125,8 @@ def test_check_fails_for_an_environment_variable_set_in_the_shell_but_not_in_sup
         conf.write_text(f"{PLAIN}{RPC}[program:a]\ncommand = %(ENV_TOOL)s %(ENV_PATH)s\n")
         done = run("check", conf, TOOL="true")
     assert done.returncode == 1
-    assert "TOOL is set in your shell" in done.stdout
-    assert "PATH is set" not in done.stdout
+    assert [name for name in ("TOOL", "PATH") if f"{name} is set" in done.stdout] == ["TOOL"]
+    assert "your shell" in done.stdout
 
 
 @LONG

@@ -140,9 +140,7 @@ def test_outage_of_all_nats_servers_starts_and_stops_no_program(
             cluster.hosts.cause_events(name, observers=[name])
             shown = cluster.status(name)
             assert "in NATS mode; no server" in shown
-            assert re.search(
-                r"has responded for \d+ s .* last known state of the other hosts", shown
-            )
+            assert re.search(r"responded for \d+ s .* last known state", shown)
         pause(begin + outage_s - now())
         wait_for(
             lambda: cluster.observer.followed_master(master) is None, cluster.observer.recent_logs
@@ -245,12 +243,11 @@ def test_full_event_stream_causes_a_warning_and_catches_up_later(cluster: NatsCl
     cluster.hosts.cause_events(MEMBER, observers=NAMES)
     for name in (MEMBER, DIRECTORS[0]):
         cluster.wait_warning(name, "4 events of this host are not yet stored")
+    delayed = "nats_events_delayed"
+    assert cluster.hosts.warnings_with(MEMBER, delayed)
     cluster.probe.make_full(False)
     cluster.wait_stored(MEMBER)
-    wait_for(
-        lambda: "not yet stored" not in str(cluster.hosts.status(MEMBER)["warnings"]),
-        every_s=ROUND_S,
-    )
+    wait_for(lambda: not cluster.hosts.warnings_with(MEMBER, delayed), every_s=ROUND_S)
 
 
 def test_member_joins_without_being_in_any_address_list(cluster: NatsCluster) -> None:

@@ -14,6 +14,7 @@ import pytest
 
 from tests.support.live.harness import LiveHost, alive, wait_for
 from tests.support.live.probe import Probe
+from tests.support.messages import internal_errors
 
 PROGRAMS = """
     [group:g]
@@ -112,7 +113,7 @@ def test_run_phases_follow_commands_manual_actions_crashes_and_updates(
     check_crashes(driver)
     check_process_groups(driver)
     check_update_and_reload(driver)
-    assert "internal error" not in host.log()
+    assert not internal_errors(host.log())
 
 
 def check_admission(driver: PluginDriver) -> None:
@@ -299,4 +300,4 @@ def test_finished_runs_survive_a_shutdown_unless_a_later_run_started(
     driver.start()
     assert driver.report("job") == {}
     assert driver.state("web") == "STOPPED"
-    assert "internal error" not in host.log()
+    assert not internal_errors(host.log())

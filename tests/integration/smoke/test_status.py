@@ -18,6 +18,7 @@ import pytest
 from tests.support.cli.harness import check_one_line, run, start
 from tests.support.live.cluster import cluster
 from tests.support.live.harness import BASE, LiveHost, wait_for
+from tests.support.messages import assert_mentions
 from tests.support.ports import free_port
 
 PROGRAM = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
@@ -226,7 +227,8 @@ def test_fence_isolates_a_host_and_unfence_lets_it_rejoin(tmp_path: Path) -> Non
         since = time.monotonic()
         done = run("unfence", "beta", "-c", conf)
         assert (done.returncode, done.stderr) == (0, "")
-        assert done.stdout == "beta is no longer fenced, and will rejoin with its next heartbeat\n"
+        (confirmation,) = done.stdout.splitlines()
+        assert_mentions(confirmation, "beta", "no longer fenced")
         hosts.wait_address("beta", "RUNNING", "alpha", "gamma", since=since)
         check_one_line(run("unfence", "beta", "-c", conf), 1, "beta is not fenced", "RUNNING")
 

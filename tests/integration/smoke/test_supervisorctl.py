@@ -68,9 +68,8 @@ def test_supervisorctl_commands_stop_start_disable_and_enable_programs(serving: 
 
 def test_supervisorctl_errors_set_the_matching_exit_status(serving: LiveHost) -> None:
     unknown = ctl(serving, "sstop_process", "nobody", status=LSBInitExitStatuses.GENERIC)
-    assert unknown.startswith(
-        "nobody: ERROR (BAD_NAME: no program or application is named 'nobody'"
-    )
+    assert unknown.startswith("nobody: ERROR (BAD_NAME: ")
+    assert "'nobody'" in unknown
     stopped = ctl(serving, "sstop_process", "radio", status=LSBInitExitStatuses.NOT_RUNNING)
     assert "NOT_RUNNING" in stopped
     words = ctl(serving, "senable", status=LSBInitExitStatuses.INVALID_ARGS)

@@ -18,6 +18,7 @@ from tests.support.cli.harness import COMMAND, run
 from tests.support.cli.top.harness import terminal
 from tests.support.live.cluster import LONG
 from tests.support.live.harness import TIMEOUT_S, wait_for
+from tests.support.messages import phrase
 from tests.support.tree import ROOT
 from tests.support.ui.browser import SMALL_TARGETS, VIEWS, Tab, profile
 from tests.support.web.harness import succeed
@@ -89,7 +90,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
 def test_demo_ui_shows_what_failed_and_why_programs_crashed_moved_or_stopped(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
-    assert "skips a step" not in demo.output.read_text()
+    assert phrase("skips a step", "cli/demo/tour.py") not in demo.output.read_text()
     page = context.new_page()
     page.goto(demo.find(r"opens (file:\S+)\n"), wait_until="commit")
 

@@ -15,6 +15,7 @@ from tests.support.cli.harness import COMMAND, run
 from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import changes, crash, managed, programs, wait_copies
+from tests.support.messages import assert_mentions
 from tests.support.web.harness import Host, Receiver, receiving, running, until
 from tests.support.web.hooks import hook
 
@@ -132,7 +133,7 @@ def test_statistics_come_from_any_host_unless_they_are_off(http_cluster: HttpClu
     assert (web["pid"], web["children"]) == (http_cluster.hosts["beta"].pid("shop:web"), 1)
     done = run("stats", "-c", gamma.supervisord.conf)
     assert done.returncode == 1
-    assert "no statistics are available for gamma. Hint: set statistics = true" in done.stderr
+    assert_mentions(done.stderr, "gamma", "statistics = true")
     assert ["shop:web", "beta", str(web["pid"])] in [
         row.split()[:3] for row in done.stdout.splitlines()
     ]

@@ -28,6 +28,8 @@ from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import resolve
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Origin, Phase, ProgramReport, Run
 
+#: The last line of the description if the calls never reach a stable state.
+UNSETTLED = "does not settle"
 STEPS_MAX = 60
 
 #: `reconcile()` or a variant that is broken on purpose.
@@ -133,7 +135,7 @@ def describe(dump: Dump) -> Iterator[str]:
         if following == dump:
             return
         dump = following
-    yield "does not settle"
+    yield UNSETTLED
 
 
 def _changes(dump: Dump, results: list[Result], statuses: dict[str, str]) -> Iterator[str]:

@@ -12,7 +12,7 @@ import pytest
 
 from supvisors.agent.dump import write_dump
 from tests.simulation.golden.files import PATHS, SEPARATOR, read_case
-from tests.simulation.golden.steps import describe
+from tests.simulation.golden.steps import UNSETTLED, describe
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.stem)
@@ -20,7 +20,7 @@ def test_reconcile_output_matches_the_golden_file(path: Path, pytestconfig: pyte
     case = read_case(path)
     input_text = write_dump(case.dump)
     actual = list(describe(case.dump))
-    assert "does not settle" not in actual
+    assert UNSETTLED not in actual
     if pytestconfig.getoption("rewrite"):
         steps = "\n".join(actual)
         path.write_text(f"{case.description}\n\n{input_text}{SEPARATOR}{steps}\n", encoding="utf-8")

@@ -236,6 +236,12 @@ class LiveCluster:
 
     # --- queries ---------------------------------------------------------------------------
 
+    def warnings_with(self, name: str, code: str) -> list[str]:
+        """Return the texts of the warnings on a host that have a code."""
+        status = self.status(name)
+        pairs = zip(status["warnings"], status["warning_details"], strict=True)
+        return [text for text, details in pairs if details["code"] == code]
+
     def status(self, name: str) -> dict[str, Any]:
         """Return the result of `get_status` on a host."""
         found: dict[str, Any] = self.by_name[name].rpc().supvisors.get_status()

@@ -12,6 +12,7 @@ from typing import Any, Final
 from tests.support.live.cluster import LiveCluster
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import managed
+from tests.support.messages import internal_errors
 
 SLEEP: Final = "command = sleep 1000"
 #: It ignores SIGTERM, so that a restart stays in STOPPING until the test kills the process.
@@ -139,7 +140,7 @@ def running_shop(directory: Path, programs: dict[str, tuple[str, str]]) -> Itera
         shop.file("hog.py").write_text(HOG)
         hosts.start()
         yield shop
-        assert "internal error" not in shop.host.log() + shop.host.agent_log()
+        assert not internal_errors(shop.host.log() + shop.host.agent_log())
 
 
 def environment(pid: int) -> dict[str, str]:

@@ -12,6 +12,7 @@ from tests.support.live.cluster import LiveCluster, now
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import programs
 from tests.support.live.netkeys import NAMES
+from tests.support.messages import phrase
 
 DIRECTORS = NAMES[:3]
 MEMBERS = NAMES[3:]
@@ -154,7 +155,7 @@ class Observer:
                     highest = token
                 elif command := _COMMAND.search(line):
                     assert command[1] == master, f"{name} follows {master!r}: {line}"
-        assert not self.lines("internal error")
+        assert not self.lines(phrase("internal error", "agent/main.py"))
 
 
 def _is_consistent(

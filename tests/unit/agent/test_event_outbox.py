@@ -26,6 +26,7 @@ from supvisors.domain.model import ProcessEvent, ProcessState
 from supvisors.journal.recall import EventRing
 from tests.support.journal.harness import RecordingLog, until
 from tests.support.live.nats_setup import servers
+from tests.support.messages import assert_mentions
 
 FIRST = "a" * 16
 SECOND = "b" * 16
@@ -134,7 +135,7 @@ def test_backlog_and_recovery_are_each_logged_once(
             await until(lambda: host.outbox.behind == 0 and not host.outbox.warnings())
             await stored(nats_servers)
             began, ended = host.log.lines
-            assert "3 events of this host are not yet stored" in began
+            assert_mentions(began, "3 events", "not yet stored")
             assert "the NATS event stream accepts events again" in ended
 
     with servers(tmp_path, 1, started=False) as nats_servers:

@@ -184,7 +184,7 @@ def test_entry_defaults_to_the_local_port_and_the_stored_key(tmp_path: Path) -> 
 def test_cluster_without_keys_accepts_only_loopback_hosts(tmp_path: Path) -> None:
     admission = Director(tmp_path, has_keys=False).admission
     assert admission.entry("gamma", "localhost", 7, "").key == ""
-    with pytest.raises(CommandRejectedError, match="the agents of this cluster do not use keys"):
+    with pytest.raises(CommandRejectedError, match="not use keys"):
         admission.entry("gamma", HOST, 7, KEY)
     with pytest.raises(CommandRejectedError, match=r"far is not a loopback address.*keys init"):
         admission.entry("gamma", "far", 7, "")

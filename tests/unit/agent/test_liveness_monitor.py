@@ -324,9 +324,10 @@ async def test_refused_connection_is_not_a_death_if_the_port_never_responded(
     assert GONE not in peer.reports
     assert peer.prober.warning() is None, "the core warns about unreachable hosts"
     peer.set_target(ask=False)
-    assert ("(liveness probe). Hint: open the port in that host's firewall") in str(
-        peer.prober.warning()
-    )
+    warning = peer.prober.warning()
+    assert warning is not None
+    assert warning.code == "probe_port_unreachable"
+    assert "firewall" in warning.hint
     peer.prober.close()
 
 

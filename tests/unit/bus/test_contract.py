@@ -67,6 +67,7 @@ from tests.support.bus.drivers import (
     changed,
     make_snapshot,
 )
+from tests.support.messages import phrase
 
 
 @pytest.fixture(params=["memory", "mesh", "nats"])
@@ -717,7 +718,7 @@ def test_member_receives_only_the_short_heartbeats_of_directors(driver: Driver) 
     assert (heartbeat.reachable, heartbeat.warnings) == ((), ())
     assert member.stream_summary("alpha") == ["list 0"]
     assert member.of(HeartbeatReceived, "gamma") == []
-    assert not dropped(member, "late heartbeat", "alpha")
+    assert not dropped(member, phrase("late heartbeat", "bus/stream.py"), "alpha")
 
 
 def test_director_receives_full_heartbeats_and_records_once(driver: Driver) -> None:
@@ -730,7 +731,7 @@ def test_director_receives_full_heartbeats_and_records_once(driver: Driver) -> N
         peer.record(1)
         driver.until(partial(alpha.of, StreamRecordReceived, peer.name))
         assert {tick.heartbeat.reachable for tick in heartbeats()} == {("alpha",)}
-        assert not dropped(alpha, "late heartbeat", peer.name)
+        assert not dropped(alpha, phrase("late heartbeat", "bus/stream.py"), peer.name)
 
 
 # --- the longest message ---------------------------------------------------------------------

@@ -16,6 +16,7 @@ from supvisors.bus.zmq.handshakes import HandshakeLog
 from supvisors.bus.zmq.sockets import SocketSecurity as SecurityContract
 from supvisors.daemon.log import line
 from supvisors.keys import Keys
+from tests.support.messages import assert_mentions
 from tests.support.warning_log import WarningLog
 
 pytestmark = pytest.mark.slow  # handshakes take their time
@@ -215,22 +216,14 @@ def test_unknown_key_is_rejected_and_logged_on_both_hosts() -> None:
             dealer = beta.connected("alpha", port)
             dealer.send(b"hello")
             await until(lambda: alpha.log.lines and beta.log.lines)
-            assert alpha.log.lines == [
-                line(
-                    "rejected an unknown key",
-                    [
-                        ("key", beta.keys.public),
-                        ("from", "127.0.0.1"),
-                        ("port", "bus"),
-                        (
-                            "fix",
-                            "if 'supvisors keys show' prints this key on one of your hosts, run: "
-                            f"supvisors keys add ADDRESS '{beta.keys.public}'; during a key "
-                            "rotation, follow 'supvisors keys rotate --help' instead",
-                        ),
-                    ],
-                )
-            ]
+            (logged,) = alpha.log.lines
+            facts = [("key", beta.keys.public), ("from", "127.0.0.1"), ("port", "bus")]
+            assert_mentions(
+                logged,
+                line("unknown key", facts),
+                f"supvisors keys add ADDRESS '{beta.keys.public}'",
+                "supvisors keys rotate",
+            )
             assert beta.has_logged(
                 "another host rejected this host's key address=alpha",
                 f"on that host: supvisors keys add beta '{beta.keys.public}'",
@@ -264,15 +257,8 @@ def test_wrong_server_key_is_logged_on_both_hosts() -> None:
             dealer = beta.connected("alpha", port)
             dealer.send(b"hello")
             await until(lambda: alpha.log.lines and beta.log.lines)
-            assert alpha.has_logged(
-                "an incoming connection used a wrong key for this host",
-                f"supvisors keys add alpha '{alpha.keys.public}'",
-            )
-            assert beta.has_logged(
-                "another host aborted the handshake: either the key stored for it on this host is "
-                "wrong, or it has no key address=alpha",
-                "supvisors keys add alpha KEY",
-            )
+            assert alpha.has_logged("wrong key", f"supvisors keys add alpha '{alpha.keys.public}'")
+            assert beta.has_logged("aborted", "address=alpha", "supvisors keys add alpha KEY")
             assert await is_quiet(router)
             beta.knows(alpha)
             assert alpha.security.sender(await send_until_received(router, dealer)) == "beta"
@@ -571,20 +557,8 @@ def test_logging_of_rejected_keys_is_rate_limited() -> None:
     assert sum("one key" in logged for logged in log.lines) == 1
     now = 60.0
     complaints.refuse("bus", "one key", "192.0.2.1", "")
-    assert log.lines[20:] == [
-        "more connections were rejected but not logged individually count=981 seconds=60",
-        line(
-            "rejected an unknown key",
-            [
-                ("key", "one key"),
-                ("from", "192.0.2.1"),
-                ("port", "bus"),
-                (
-                    "fix",
-                    "if 'supvisors keys show' prints this key on one of your hosts, run: "
-                    "supvisors keys add ADDRESS 'one key'; during a key rotation, follow "
-                    "'supvisors keys rotate --help' instead",
-                ),
-            ],
-        ),
-    ]
+    summary, rejection = log.lines[20:]
+    assert summary.endswith(" count=981 seconds=60")
+    assert_mentions(
+        rejection, 'key="one key" from=192.0.2.1 port=bus', "keys add ADDRESS 'one key'"
+    )

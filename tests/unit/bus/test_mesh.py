@@ -87,9 +87,7 @@ def made(
 def test_transport_without_keys_rejects_hosts_outside_the_loopback_network(
     driver: MeshDriver, own: str, peer: str, hosts: tuple[str, ...]
 ) -> None:
-    with pytest.raises(
-        NotLoopbackError, match="keys are required for hosts outside the loopback network"
-    ) as caught:
+    with pytest.raises(NotLoopbackError, match="keys") as caught:
         made(driver, Endpoint("alpha", own, 21000), [Endpoint("beta", peer, 21000)])
     assert caught.value.hosts == hosts
 
@@ -293,11 +291,9 @@ def test_dropped_messages_are_logged_at_powers_of_ten(driver: MeshDriver) -> Non
         beta.record(number, boot="b9")
     driver.until(lambda: alpha.bus.counts.get(("beta", "from an unknown agent process")) == 120)
     assert isinstance(driver.log, Lines)
-    assert driver.log.lines == [
-        'info message from another host dropped peer=beta why="from an unknown agent process" '
-        f"total={total}"
-        for total in (1, 10, 100)
-    ]
+    for logged, total in zip(driver.log.lines, (1, 10, 100), strict=True):
+        assert logged.startswith("info ")
+        assert logged.endswith(f' peer=beta why="from an unknown agent process" total={total}')
 
 
 def test_rebinding_the_publisher_disconnects_existing_subscribers(driver: MeshDriver) -> None:

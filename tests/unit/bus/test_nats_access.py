@@ -247,12 +247,13 @@ def test_director_stays_disconnected_until_it_may_subscribe(
     if at_first:
         hosts.until(lambda: new.engine.server)
         allow(False)
-    hosts.until(lambda: new.shown(f"subscribe to sv.{cluster_name}.say."))
-    assert HINT in new.shown("subscribe to")[0]
+    denied = "subscribe to"
+    hosts.until(lambda: new.shown(f"{denied} sv.{cluster_name}.say."))
+    assert HINT in new.shown(denied)[0]
     assert [link.is_up for link in new.links] == [True, False] * at_first
     allow(True)
     hosts.until(lambda: new.of(HeartbeatReceived, "m"), member.tick)
-    hosts.until(lambda: not new.shown("subscribe to"))
+    hosts.until(lambda: not new.shown(denied))
 
 
 def test_host_cannot_connect_with_the_credential_of_another_host(

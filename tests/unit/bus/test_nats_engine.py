@@ -323,12 +323,11 @@ def test_warns_about_a_failed_server_until_it_returns(
         logs = [(nats_servers.directory / f"n{index}.log").read_text() for index in range(3)]
         index = ["stream leader for '$G > KV_" in log for log in logs].index(is_leader)
         nats_servers.kill(index)
-        hosts.until(
-            lambda: alpha.shown(f"the NATS server n{index} has no current copy of the master lease")
-        )
+        stale = "no current copy"
+        hosts.until(lambda: alpha.shown(f"n{index} has {stale} of the master lease"))
         nats_servers.start(index)
-        hosts.until(lambda: not alpha.shown("no current copy"))
-        assert alpha.logged("no current copy")
+        hosts.until(lambda: not alpha.shown(stale))
+        assert alpha.logged(stale)
 
 
 def test_new_warning_is_shown_after_a_full_warning_list_shrinks() -> None:

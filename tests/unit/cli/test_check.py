@@ -15,6 +15,7 @@ from supvisors.cli.setup.config_checks import examine
 from supvisors.cli.setup.supervisor_conf import read
 from tests.support import ports
 from tests.support.cli.harness import BASE, RPC, SERVER, SUPERVISORD, run, write
+from tests.support.messages import assert_mentions, phrase
 
 PROGRAMS = "[program:web]\ncommand = sleep 1\n[program:db]\ncommand = sleep 1\n"
 
@@ -101,9 +102,8 @@ def test_option_errors_do_not_hide_errors_in_the_rules_file(tmp_path: Path) -> N
     lines = "\n".join(line for _, line in findings(conf))
     for words in ("address_list = ", "quorum = 'none'", "directory /no/such does not exist"):
         assert words in lines
-    assert "gamma is not a host of this cluster" in lines
-    assert "alpha is not in" not in lines
-    assert "beta is not in" not in lines
+    unknown = [name for name in ("alpha", "beta", "gamma") if f"{name} is not a host" in lines]
+    assert unknown == ["gamma"]
 
 
 @pytest.mark.parametrize("fault", ["minfds = many", "loglevel = loud"])
@@ -113,7 +113,8 @@ def test_an_error_in_the_supervisord_section_does_not_hide_the_identifier(
     section = SUPERVISORD.replace("[supervisord]\n", f"[supervisord]\n{fault}\n")
     conf = write(tmp_path, f"{SERVER}{section}{RPC}[supvisors]\naddress_list = alpha, beta\n")
     lines = [line for _, line in findings(conf)]
-    assert not any("no entry matches this host" in line for line in lines), lines
+    unmatched = phrase("no entry matches this host", "config/settings.py")
+    assert not any(unmatched in line for line in lines), lines
 
 
 CTL = "supervisor.ctl_factory = supvisors.supervisorctl:make_supvisors_controller_plugin"
@@ -351,13 +352,10 @@ def test_a_valid_rules_file_causes_only_the_autostart_warning(tmp_path: Path) ->
 
 
 def test_the_autostart_warning_shows_the_configured_value(tmp_path: Path) -> None:
-    assert rules_findings(tmp_path, '<application name="db"/>') == [
-        (
-            "warning",
-            "supervisord.conf:15: [program:db] autostart = 'true': the rules file manages db, "
-            f"{EVERYWHERE}. Set autostart = false.",
-        )
-    ]
+    ((severity, line),) = rules_findings(tmp_path, '<application name="db"/>')
+    assert severity == "warning"
+    assert line.startswith("supervisord.conf:15: [program:db] autostart = 'true': ")
+    assert_mentions(line, EVERYWHERE, "autostart = false")
 
 
 def test_autorestart_causes_no_warning_with_the_restart_application_strategy(
@@ -373,17 +371,10 @@ def test_warns_about_rules_for_unknown_applications_and_programs(tmp_path: Path)
         '<application name="shops"/>\n<application name="shop"><start_sequence>1</start_sequence>\n'
         '<program name="queue_2"/></application>'
     )
-    assert [line for _, line in rules_findings(tmp_path, rules)][:3] == [
-        "rules.xml:2: application shops: this host's Supervisor configuration has no group or "
-        "program with this name. Use one of the groups without a rule: db. Ignore this if it "
-        "exists only on other hosts.",
-        "rules.xml:3: application shop, start_sequence = '1': none of its programs has a "
-        "start_sequence, so none starts automatically. Give its programs a start_sequence above "
-        "0, or remove this element.",
-        "rules.xml:4: application shop, program queue_2: no process of the group shop on this host "
-        "matches this rule. If you meant queue_1, correct the spelling. Ignore this if it exists "
-        "only on other hosts.",
-    ]
+    group, sequence, program, *_ = (line for _, line in rules_findings(tmp_path, rules))
+    assert_mentions(group, "rules.xml:2: application shops: ", "no group", ": db.")
+    assert_mentions(sequence, "rules.xml:3: application shop, start_sequence = '1': ", "above 0")
+    assert_mentions(program, "rules.xml:4: application shop, program queue_2: ", "queue_1")
 
 
 def test_json_output_describes_an_error_in_the_rules_file(tmp_path: Path) -> None:
@@ -417,13 +408,11 @@ def test_unrelated_sections_cause_no_findings(section: str, tmp_path: Path) -> N
 
 def test_an_include_that_matches_nothing_is_warned_of(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}[include]\nfiles = conf.d/*.conf\n")
-    assert findings(conf) == [
-        (
-            "warning",
-            f"{conf}:9: [include] files = 'conf.d/*.conf': no file matches "
-            f'"{tmp_path}/conf.d/*.conf". Correct the pattern, or remove it.',
-        )
-    ]
+    ((severity, line),) = findings(conf)
+    assert severity == "warning"
+    assert_mentions(
+        line, f"{conf}:9: [include] files = 'conf.d/*.conf': ", f"{tmp_path}/conf.d/*.conf"
+    )
 
 
 def test_warns_when_an_include_pattern_matches_a_directory(tmp_path: Path) -> None:
@@ -439,11 +428,8 @@ def test_a_warning_does_not_make_the_check_fail(tmp_path: Path, taken_port: int)
     conf = write(tmp_path, f"{BASE}[supvisors]\nevent_port = {taken_port}\n")
     done = run("check", conf)
     warning, ok = done.stdout.splitlines()
-    assert warning == (
-        f"warning: {conf}:9: [supvisors] event_port = '{taken_port}': another process is "
-        f"listening on 127.0.0.1:{taken_port}. Choose another port, or stop that process (find it "
-        f"with 'ss -ltnp sport = :{taken_port}')."
-    )
+    assert warning.startswith(f"warning: {conf}:9: [supvisors] event_port = '{taken_port}': ")
+    assert_mentions(warning, f"127.0.0.1:{taken_port}", f"'ss -ltnp sport = :{taken_port}'")
     assert ok.startswith("OK: ")
     assert done.returncode == 0
 

@@ -13,6 +13,7 @@ from supvisors.cli.commands.client_keys import show
 from supvisors.client.errors import CommandError
 from supvisors.keys import KeyKind, KeyStore, make_pair_file
 from tests.support.cli.harness import BASE, check_one_line, run, write
+from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -79,11 +80,11 @@ def test_adding_a_client_key_warns_when_event_host_is_not_set(tmp_path: Path) ->
 def test_event_host_needs_a_key(conf: Path) -> None:
     done = run("check", conf)
     assert done.returncode == 1
-    assert ("event clients on 127.0.0.9 (event_host) must authenticate with keys") in done.stdout
+    assert_mentions(done.stdout, "127.0.0.9", "event_host", "supvisors keys init")
     store(conf).init()
     done = run("check", conf)
     assert done.returncode == 0
-    assert "no client key is configured, so no event client can connect on 127.0.0.9" in done.stdout
+    assert_mentions(done.stdout, "no client key", "127.0.0.9")
 
 
 def test_a_world_readable_secret_key_is_rejected(tmp_path: Path) -> None:
@@ -102,7 +103,7 @@ def test_show_prints_the_public_key_of_a_secret_key_file(
     show(str(file))
     assert capsys.readouterr().out == f"{public}\n"
     file.chmod(0o640)
-    with pytest.raises(CommandError, match="this secret key is accessible to other users"):
+    with pytest.raises(CommandError, match=r"mode 0640.*chmod 600"):
         show(str(file))
     with pytest.raises(CommandError, match=r"does not exist.*keys client make FILE"):
         show(str(tmp_path / "none"))

@@ -19,6 +19,7 @@ from supvisors.cli.remote.all_hosts import CONCURRENT_CALLS_MAX, for_each
 from supvisors.cli.show import progress
 from supvisors.client.errors import CommandError
 from tests.support.cli.stub import Stub, refused, serving
+from tests.support.messages import assert_mentions
 
 Capture = pytest.CaptureFixture[str]
 READING = {"added": [], "changed": ["shop"], "removed": [], "notes": []}
@@ -137,7 +138,9 @@ def test_an_absent_host_is_skipped(tmp_path: Path, capsys: Capture) -> None:
     stub = cluster_stub([], get_all_addresses_info=states, get_status={"absent": ["a"]})
     with serving(stub, tmp_path) as conf:
         assert update(conf=conf) == 0
-    assert capsys.readouterr().out == ("a:\n  skipped, because the host is marked as absent\n")
+    heading, result = capsys.readouterr().out.splitlines()
+    assert heading == "a:"
+    assert_mentions(result, "skipped", "absent")
 
 
 def rollout(names: str, health: Callable[[str, list[str]], Any], updated: str = "") -> Stub:

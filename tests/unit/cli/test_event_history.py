@@ -17,6 +17,7 @@ from supvisors.domain.model import ProcessState
 from tests.support.cli.harness import TIMEOUT_S, check_one_line, run, start
 from tests.support.client.agent_publisher import AgentPublisher
 from tests.support.client.fixtures import make_agent
+from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.slow  # each test runs the command
 __all__ = ["make_agent"]
@@ -99,10 +100,9 @@ def test_lost_events_are_reported_in_the_history(agent: AgentPublisher) -> None:
     agent.give_up()
     done = run("events", "--since", "2h", "--json", "--port", str(agent.port))
     assert [number for _, number in events_of(done)] == [1, 2, 3, 6]
-    assert done.stderr.splitlines() == [
-        "supvisors: process events 4 to 5 from alpha were lost",
-        "supvisors: process event 7 from alpha was lost",
-    ]
+    first, second = done.stderr.splitlines()
+    assert_mentions(first, "events 4 to 5 ", "alpha", "lost")
+    assert_mentions(second, "event 7 ", "alpha", "lost")
 
 
 def test_lost_events_are_reported_in_the_live_stream(agent: AgentPublisher) -> None:

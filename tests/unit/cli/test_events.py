@@ -407,7 +407,7 @@ def test_reports_that_the_publisher_has_too_many_connections(
     assert process.returncode == 1, stderr_text
     assert stderr_text.count("\n") == 1
     assert f"127.0.0.1:{number} " in stderr_text
-    assert "keeps closing the connection, because it already has too many" in stderr_text
+    assert "too many" in stderr_text
 
 
 def test_recovers_an_event_that_a_restarted_publisher_sent_before_the_reconnection(

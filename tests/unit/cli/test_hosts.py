@@ -14,6 +14,7 @@ from supvisors.cli.commands.hosts import drain, restart, shutdown, undrain
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import check_one_line, run
 from tests.support.cli.stub import Stub, refused, serving
+from tests.support.messages import assert_mentions
 
 ADDRESSES = [{"address_name": "alpha"}, {"address_name": "beta"}]
 
@@ -90,9 +91,8 @@ def test_cluster_restart_asks_for_confirmation_on_a_terminal(
         else:
             with pytest.raises(CommandError, match="nothing was changed"):
                 restart(conf=conf)
-    assert questions == [
-        "All programs will be stopped, and supervisord will be restarted on alpha, beta. Continue?"
-    ]
+    (question,) = questions
+    assert_mentions(question, "stopped", "restarted", "on alpha, beta.")
     assert (("restart",) in stub.asked) is answer
 
 

@@ -11,6 +11,7 @@ from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore
 from tests.support.cli.harness import BASE, check_one_line, run, write
 from tests.support.cli.keys import new_key
+from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -55,7 +56,7 @@ def test_import_lists_the_hosts_that_still_have_no_key(
     file.write_text(f"beta {new_key()}\n")
     done = run("keys", "import", file, "-c", confs["alpha"])
     assert done.returncode == 0
-    assert "no key yet for gamma. Hint: run 'supvisors keys export'" in done.stderr
+    assert_mentions(done.stderr, "for gamma.", "'supvisors keys export'")
 
 
 KEY = new_key()

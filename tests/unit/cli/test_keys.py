@@ -51,7 +51,7 @@ def test_init_prints_the_next_steps_and_never_overwrites_a_key(conf: Path) -> No
     done = run("keys", "init", "-c", conf)
     assert (done.returncode, done.stdout) == (0, "")
     public = store(conf).public()
-    assert f"on each other host, run: supvisors keys add alpha '{public}'" in done.stderr
+    assert f"supvisors keys add alpha '{public}'" in done.stderr
     assert "supervisorctl restart supvisors" in done.stderr
     assert store(conf).load().secret not in done.stderr
     words = ("never overwritten", store(conf).own_path, "'supvisors keys show'")

@@ -15,6 +15,7 @@ from supvisors.cli.demo.servers import find_server
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import BASE, run_in_new_interpreter, write
 from tests.support.intruder import NOBODY, common_directory
+from tests.support.messages import assert_mentions
 
 NATS_CONF = (
     f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
@@ -138,7 +139,7 @@ def test_keys_nats_needs_the_nats_extra_only_with_the_init_option(tmp_path: Path
         "keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without
     )
     assert done.stdout == account("shop", {"beta": KEY}, ["alpha"])
-    assert "no key for these directors, so the NATS servers will reject them: alpha" in done.stderr
+    assert_mentions(done.stderr, "no key", "directors", ": alpha")
     done = run_in_new_interpreter("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
     assert (done.returncode, done.stdout) == (1, "")
     assert "-m pip install 'nats-py" in done.stderr

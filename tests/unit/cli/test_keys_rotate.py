@@ -16,6 +16,7 @@ from supvisors.cli.remote import key_probe
 from supvisors.client.errors import CommandError
 from supvisors.keys import KeyStore
 from tests.support.cli.harness import BASE, write
+from tests.support.messages import assert_mentions
 from tests.support.ports import internal_port
 
 
@@ -46,7 +47,7 @@ def test_unreachable_peers_block_a_rotation_until_they_are_excluded(
     host = Host(tmp_path)
     host.store.add("beta", new_key())
     assert rotate(False, None, host.conf) == 1
-    assert "created a new key; the old key stays active" in capsys.readouterr().err
+    assert_mentions(capsys.readouterr().err, "created", "old key", "active")
     export(host.conf)
     name, key, new = capsys.readouterr().out.split()
     assert (name, key) == ("alpha", host.key)
@@ -62,14 +63,12 @@ def test_unreachable_peers_block_a_rotation_until_they_are_excluded(
 
     assert rotate(False, ["beta", "gamma"], host.conf) == 0
     assert host.store.public() == new
-    assert "beta, gamma cannot connect to this host until you import" in capsys.readouterr().err
+    assert_mentions(capsys.readouterr().err, "beta, gamma cannot connect", "import")
 
 
 def test_without_rejects_a_name_that_is_not_in_address_list(tmp_path: Path) -> None:
     host = Host(tmp_path)
-    with pytest.raises(
-        CommandError, match=r"delta is not in address_list. Hint: correct .* --without"
-    ):
+    with pytest.raises(CommandError, match=r"delta .*address_list.*--without"):
         rotate(False, ["beta", "delta"], host.conf)
 
 

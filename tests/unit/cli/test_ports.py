@@ -13,6 +13,7 @@ from supvisors.cli.setup.supervisor_conf import read
 from supvisors.config import BUS_PORT_OFFSETS, AddressEntry
 from tests.support.cli.harness import BASE, SUPERVISORD, write
 from tests.support.live.harness import free_port
+from tests.support.messages import assert_mentions
 from tests.support.ports import internal_port
 
 
@@ -33,7 +34,7 @@ def test_an_http_address_that_cannot_be_bound_is_an_error(host: str, tmp_path: P
     assert fault.startswith(
         f"{conf}:9: [inet_http_server] port = '{port}': supervisord will not start"
     )
-    assert fault.endswith("Use an IPv4 address of this host, for example: port = 127.0.0.1:9001.")
+    assert_mentions(fault, "IPv4", "port = 127.0.0.1:9001")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:", "localhost:", "*:", ""])

@@ -14,6 +14,7 @@ import zmq
 from supvisors.cli.remote.reachability import why_unreachable
 from supvisors.client import Curve
 from tests.support.live.harness import free_port
+from tests.support.messages import assert_mentions
 
 HOST = "127.0.0.1"
 
@@ -86,9 +87,8 @@ def test_reports_an_unreachable_host() -> None:
 
 def test_reports_a_wrong_server_key(host: Host) -> None:
     port = host.publish(pair()[1])
-    assert why_unreachable(HOST, port, CLIENT).startswith(
-        f"{HOST}:{port} does not match --server-key. Hint: pass the key from 'supvisors keys show'"
-    )
+    message = why_unreachable(HOST, port, CLIENT)
+    assert_mentions(message, f"{HOST}:{port}", "not match --server-key", "'supvisors keys show'")
 
 
 def test_reports_encryption_on_one_side_only(host: Host) -> None:
@@ -103,9 +103,7 @@ def test_reports_a_client_key_that_is_not_authorized(host: Host, status: bytes) 
     with refusing(host, status):
         port = host.publish(SERVER_SECRET)
         message = why_unreachable(HOST, port, CLIENT)
-    assert message.startswith(
-        f"{HOST}:{port} has not authorized the key of this client. On that host"
-    )
+    assert_mentions(message, f"{HOST}:{port}", "not authorized")
     public = zmq.curve_public(CLIENT.secret_key.encode()).decode()
     assert message.endswith(f"supvisors keys client add NAME '{public}'")
 

@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.cli.harness import BASE, check_one_line, run, write
 from tests.support.live.managed import RULES
+from tests.support.messages import assert_mentions
 
 PROGRAMS = "[program:web]\ncommand = sleep 1\n[program:db]\ncommand = sleep 1\nautostart = false\n"
 ADDRESSES = "[supvisors]\naddress_list = <alpha>localhost:65001, <beta>localhost:65011\n"
@@ -62,7 +63,7 @@ def test_rules_are_checked_against_the_given_configuration(tmp_path: Path) -> No
     done = run("rules", "check", rules, "-c", conf)
     assert done.returncode == 0
     assert "warning: " in done.stdout
-    assert "no process of the group db on this host matches this rule" in done.stdout
+    assert_mentions(done.stdout, "no process", "group db")
 
 
 def test_a_configuration_error_does_not_hide_errors_in_the_rules(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from supvisors.cli.remote.server import connect, find_server
 from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient, Server, unreachable
 from tests.support.cli.harness import BASE, SERVER, SUPERVISORD, check_one_line, run, write
+from tests.support.messages import phrase
 from tests.support.ports import free_port
 
 CTL = "[supervisorctl]\nserverurl = unix://%(here)s/ctl.sock\nusername = me\npassword = secret\n"
@@ -196,7 +197,7 @@ def test_broken_response_from_supervisord_is_not_reported_as_a_wrong_server_url(
     assert f"supervisord at {url}" in message
     assert words in message
     assert "serverurl" not in message
-    assert "not a supervisord" not in message
+    assert phrase("not a supervisord", "client/supervisord.py") not in message
 
 
 @pytest.mark.parametrize("name", ["a\x1bb", "\x00", "\udce9t\udce9"])

@@ -159,8 +159,7 @@ def test_a_narrow_terminal_wraps_names_without_truncating() -> None:
 
 def test_a_running_host_is_not_shown_as_absent() -> None:
     alpha, beta = shown(changed(absent=["alpha", "beta"]))[3:5]
-    assert "switched off" not in alpha
-    assert "switched off" in beta
+    assert ["switched off" in row for row in (alpha, beta)] == [False, True]
 
 
 def with_health(**states: str) -> Any:

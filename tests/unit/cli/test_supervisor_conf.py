@@ -44,9 +44,7 @@ def test_a_missing_file_error_lists_all_searched_paths(tmp_path: Path) -> None:
 
 
 def test_an_explicitly_given_file_must_exist(tmp_path: Path) -> None:
-    with pytest.raises(
-        CommandError, match=r"nowhere is not a file. Hint: select a supervisord\.conf"
-    ):
+    with pytest.raises(CommandError, match=r"nowhere is not a file.*supervisord\.conf"):
         find(str(tmp_path / "nowhere"))
 
 

@@ -174,7 +174,7 @@ def test_each_command_matches_its_method_signature_and_has_help(server: Server, 
 def test_no_command_shadows_a_builtin(server: Server) -> None:
     own = {name[3:] for name in dir(DefaultControllerPlugin) if name.startswith("do_")}
     assert own.isdisjoint(COMMANDS)
-    assert "No help" not in run(server, "help status")[0]
+    assert "status <name>" in run(server, "help status")[0]
     printed, _ = run(server, "help")
     assert "supvisors commands" in printed
     assert set(COMMANDS) <= set(printed.split())

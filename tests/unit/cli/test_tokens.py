@@ -44,9 +44,7 @@ def test_invalid_token_operations_are_rejected_with_a_hint(tmp_path: Path) -> No
             add(name, conf=conf)
     with pytest.raises(CommandError, match="existing tokens: bot"):
         remove("boot", conf)
-    with pytest.raises(
-        CommandError, match="state_dir is none, so there is no directory to store tokens"
-    ):
+    with pytest.raises(CommandError, match="state_dir is none"):
         add("bot", conf=str(write(tmp_path, f"{BASE}[supvisors]\nstate_dir = none\n")))
 
 

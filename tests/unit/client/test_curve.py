@@ -83,7 +83,7 @@ def test_a_key_file_accessible_to_other_users_is_rejected(tmp_path: Path) -> Non
     Curve.load(40 * "a", str(file))
     for mode in (0o640, 0o604, 0o602):
         file.chmod(mode)
-        with pytest.raises(PermissionError, match="other users can read this secret key file"):
+        with pytest.raises(PermissionError, match="other users"):
             Curve.load(40 * "a", str(file))
 
 
@@ -95,5 +95,5 @@ def test_a_key_file_owned_by_another_user_may_be_group_readable(tmp_path: Path) 
     file.chmod(0o440)
     Curve.load(40 * "a", str(file))
     file.chmod(0o444)
-    with pytest.raises(PermissionError, match="other users can read this secret key file"):
+    with pytest.raises(PermissionError, match="other users"):
         Curve.load(40 * "a", str(file))

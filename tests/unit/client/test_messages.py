@@ -124,9 +124,8 @@ def test_an_exception_in_a_callback_is_logged_and_counted(
     assert interface.callback_errors == 2
     assert len(interface.log.lines) == 2
     for line in interface.log.lines:
-        assert line.startswith(
-            "ERROR on_process_event failed; continuing with the next message\nTraceback"
-        )
+        assert line.startswith("ERROR on_process_event ")
+        assert "\nTraceback" in line
         assert line.endswith("KeyError: 'my mistake'")
 
 

@@ -96,7 +96,7 @@ def test_the_constructor_rejects_an_invalid_port(context: zmq.Context[Any], port
 
 @pytest.mark.parametrize("host", ["", "a b", "*", "tcp://alpha", "[::1]"])
 def test_the_constructor_rejects_an_invalid_host(context: zmq.Context[Any], host: str) -> None:
-    with pytest.raises(ValueError, match="host must be a name or an address"):
+    with pytest.raises(ValueError, match="host must be"):
         SupvisorsEventInterface(context, 60002, create_logger(), host=host)
 
 

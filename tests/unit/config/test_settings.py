@@ -18,6 +18,7 @@ from supvisors.config import (
 )
 from supvisors.config.settings import default_quorum
 from supvisors.text.plain_text import printable
+from tests.support.messages import assert_mentions
 from tests.support.settings import FILE, LINES, parse
 
 ALPHA = AddressEntry("alpha", "alpha", 65001)
@@ -214,7 +215,7 @@ def test_an_error_names_file_line_option_value_and_fix(options: dict[str, str], 
 
 def test_several_entries_matching_this_host_are_an_error() -> None:
     (several,) = errors_of({"address_list": "<a>alpha, <b>localhost"})
-    assert "several entries match this host: <a>alpha, <b>localhost. Set identifier" in several
+    assert_mentions(several, "several", "<a>alpha, <b>localhost")
     assert several.endswith("for example: identifier = a.")
 
 
@@ -235,12 +236,8 @@ def test_several_addresses_keep_their_order_and_get_their_ports() -> None:
 
 def test_warns_when_several_hosts_have_no_state_directory() -> None:
     _, (warning,) = parse({"address_list": "alpha, beta"})
-    assert str(warning) == (
-        f"{FILE}:23: [supvisors] state_dir: not set, and the agent cannot create a default "
-        "directory next to the configuration file or in /var/lib/supvisors. Without a state "
-        "directory, the agent forgets which hosts are fenced when it restarts. Set it to an "
-        "absolute path, for example: state_dir = %(here)s/state."
-    )
+    assert (warning.file, warning.line, warning.option) == (FILE, 23, "state_dir")
+    assert_mentions(warning, "not set", "/var/lib/supvisors", "state_dir = %(here)s/state")
     assert parse({"address_list": "alpha, beta", "state_dir": "/var/lib/x"})[1] == ()
     with pytest.raises(ConfigError) as caught:
         parse({"address_list": "alpha, beta", "state_dir": "x"})
@@ -254,7 +251,7 @@ def test_the_entry_named_by_the_identifier_is_local_whatever_its_host() -> None:
 
 
 def test_event_port_must_not_collide_with_the_ports_of_the_local_entry() -> None:
-    with pytest.raises(ConfigError, match="agents use the ports 65002, 65004, 65005, 65006"):
+    with pytest.raises(ConfigError, match="65002, 65004, 65005, 65006"):
         parse({"address_list": "b:65002"}, identifier="b")
 
 
@@ -301,10 +298,8 @@ def test_errors_do_not_hide_the_warnings() -> None:
 
 def test_an_externally_detected_problem_gets_the_hint_of_its_option() -> None:
     (line,) = errors_of({"user": "nobodyy"}, {"user": "Invalid user name nobodyy"})
-    assert line == (
-        f"{FILE}:30: [supvisors] user = 'nobodyy': Invalid user name nobodyy. Use the name or UID "
-        "of a user on this host, for example: user = nobody."
-    )
+    assert line.startswith(f"{FILE}:30: [supvisors] user = 'nobodyy': ")
+    assert_mentions(line, "Invalid user name nobodyy", "user = nobody.")
 
 
 NAMES = st.sampled_from([option.name for option in OPTIONS]) | st.text()

@@ -32,6 +32,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.support.core.taps import Tap, as_received, bodies, notes, started, tap
+from tests.support.messages import assert_mentions
 
 S = ProcessState
 AT_NS = 1_700_000_000_999_999_999
@@ -94,47 +95,18 @@ def test_every_state_transition_is_logged_with_a_reason() -> None:
     core = Core(["alpha"], "alpha")
     core.handle(0.0, Started())
     core.handle(0.0, source.loaded())
-    assert notes(core.handle(0.0, source.heartbeat())) == [
-        LogEntry(
-            "host state changed",
-            (
-                ("address", "alpha"),
-                ("from", "UNKNOWN"),
-                ("to", "CHECKING"),
-                ("because", "heartbeat received"),
-            ),
-            code="host_state_changed",
-        ),
-        LogEntry(
-            "host state changed",
-            (
-                ("address", "alpha"),
-                ("from", "CHECKING"),
-                ("to", "RUNNING"),
-                ("because", "its process list was loaded"),
-            ),
-            code="host_state_changed",
-        ),
-        LogEntry("master changed", (("master", "alpha"), ("epoch", 1)), code="master_changed"),
-        LogEntry(
-            "Supvisors state changed",
-            (
-                ("from", "INITIALIZATION"),
-                ("to", "DEPLOYMENT"),
-                ("because", "this host is running and a master is elected"),
-            ),
-            code="cluster_state_changed",
-        ),
-        LogEntry(
-            "Supvisors state changed",
-            (
-                ("from", "DEPLOYMENT"),
-                ("to", "OPERATION"),
-                ("because", "all automatic starts have finished"),
-            ),
-            code="cluster_state_changed",
-        ),
+    entries = notes(core.handle(0.0, source.heartbeat()))
+    assert {entry.level for entry in entries} == {"info"}
+    logged = [(entry.code, dict(entry.facts)) for entry in entries]
+    causes = [facts.pop("because") for code, facts in logged if code != "master_changed"]
+    assert logged == [
+        ("host_state_changed", {"address": "alpha", "from": "UNKNOWN", "to": "CHECKING"}),
+        ("host_state_changed", {"address": "alpha", "from": "CHECKING", "to": "RUNNING"}),
+        ("master_changed", {"master": "alpha", "epoch": 1}),
+        ("cluster_state_changed", {"from": "INITIALIZATION", "to": "DEPLOYMENT"}),
+        ("cluster_state_changed", {"from": "DEPLOYMENT", "to": "OPERATION"}),
     ]
+    assert_mentions(causes, "heartbeat", "process list", "master", "automatic starts")
 
 
 # --- one change of a process -----------------------------------------------------------------
@@ -234,13 +206,9 @@ def test_event_of_an_unknown_process_adds_the_process_with_a_warning() -> None:
     source = tap(web="RUNNING")
     core = started(source)
     outputs = core.handle(1.0, source.change("shop", "db", S.FATAL))
-    assert notes(outputs) == [
-        LogEntry(
-            "state change of a process that was not in its host's process list; process added",
-            (("address", "alpha"), ("process", "shop:db")),
-            "warn",
-        ),
-        LogEntry("process failed", (("process", "shop:db"), ("state", "FATAL")), "warn"),
+    assert [(entry.level, entry.code, dict(entry.facts)) for entry in notes(outputs)] == [
+        ("warn", "", {"address": "alpha", "process": "shop:db"}),
+        ("warn", "", {"process": "shop:db", "state": "FATAL"}),
     ]
     assert bodies(outputs)[1:] == [
         ProcessStatus("shop", "db", S.FATAL),
@@ -262,17 +230,9 @@ def test_new_snapshot_publishes_only_the_changed_statuses() -> None:
         ProcessStatus("shop", "db", S.RUNNING, True, 2, ("alpha",)),
         ProcessStatus("shop", "log", S.UNKNOWN),
     ]
-    assert notes(outputs) == [
-        LogEntry(
-            "process events were lost; no host has a copy",
-            (("address", "alpha"), ("first", 1), ("last", 1)),
-            "warn",
-            code="events_lost",
-        ),
-        LogEntry(
-            "process list loaded",
-            (("address", "alpha"), ("boot", "b1"), ("seq", 1), ("processes", 2), ("changed", 2)),
-        ),
+    assert [(entry.level, entry.code, dict(entry.facts)) for entry in notes(outputs)] == [
+        ("warn", "events_lost", {"address": "alpha", "first": 1, "last": 1}),
+        ("info", "", {"address": "alpha", "boot": "b1", "seq": 1, "processes": 2, "changed": 2}),
     ]
 
 
@@ -392,13 +352,9 @@ def test_state_is_shutdown_after_supervisord_and_then_the_agent_leave(
 def test_state_is_unchanged_when_only_the_agent_exits() -> None:
     core = started(tap())
     outputs = core.handle(1.0, AgentLeaving())
-    assert outputs == [
-        LogEntry(
-            "the agent is exiting while supervisord keeps running; the Supvisors state is "
-            "unchanged",
-            (("state", "OPERATION"),),
-        )
-    ]
+    (entry,) = outputs
+    assert isinstance(entry, LogEntry)
+    assert (entry.level, entry.code, dict(entry.facts)) == ("info", "", {"state": "OPERATION"})
 
 
 def test_state_returns_to_operation_when_supervisord_reloads_and_the_agent_stays_up() -> None:

@@ -11,6 +11,7 @@ from supvisors.domain.model import ApplicationStatus, Body, HealthStatus, Proces
 from supvisors.domain.model import HealthState as H
 from supvisors.domain.model import ProcessState as S
 from supvisors.wire import header_of
+from tests.support.core.notices import assert_only_warning
 from tests.support.core.stage import changed, stage
 from tests.support.core.taps import as_received, bodies, started, tap
 
@@ -99,8 +100,9 @@ def test_only_failed_checks_cause_a_warning() -> None:
     publish(core, alpha.health(WEB, H.WAITING, "refused"))
     assert core.view().warnings == ()
     publish(core, alpha.health(WEB, H.UNHEALTHY, "liveness: refused"))
-    (warning,) = core.view().warnings
-    assert warning.startswith("shop:web is RUNNING (unhealthy) on alpha: liveness: refused. Hint")
+    assert_only_warning(
+        core.view(), "check_failed", "shop:web", "RUNNING (unhealthy)", "alpha", "liveness: refused"
+    )
 
 
 def test_metrics_cover_only_the_local_processes_that_have_checks() -> None:

@@ -6,6 +6,8 @@ import subprocess
 import sys
 from typing import Final
 
+from tests.support.messages import assert_mentions
+
 FULL: Final = """
 import os, resource
 from supvisors.daemon.file_limit import near_limits
@@ -13,7 +15,7 @@ resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100))
 files = []
 while not near_limits():
     files.append(os.open("/dev/null", os.O_RDONLY))
-print(list(map(str, near_limits())))
+print(near_limits())
 os.close(files.pop())
 print(list(map(str, near_limits())))
 """
@@ -24,5 +26,5 @@ def test_warns_only_while_near_the_open_file_limit() -> None:
         [sys.executable, "-c", FULL], capture_output=True, text=True, timeout=120, check=True
     )
     near, far = done.stdout.splitlines()
-    assert near.startswith("['the agent has 80 of 100 allowed files open, and each additional host")
+    assert_mentions(near, "code='open_files_low'", " 80 of 100 ")
     assert far == "[]"

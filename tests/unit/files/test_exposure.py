@@ -10,6 +10,7 @@ import pytest
 
 from supvisors.files.exposure import exposed
 from tests.support.intruder import NOBODY
+from tests.support.messages import assert_mentions
 
 
 @pytest.fixture
@@ -66,7 +67,10 @@ def test_group_writable_directory_is_exposed_only_if_the_group_has_other_users(s
     daemon = pwd.getpwnam("daemon")
     os.chown(state, 0, daemon.pw_gid)
     assert problem(state, daemon.pw_uid) is None
-    assert problem(state) == (str(state), "it is writable by the group daemon (mode 0775)")
+    found = problem(state)
+    assert found is not None
+    assert found[0] == str(state)
+    assert_mentions(found[1], "group daemon", "0775")
 
 
 @pytest.mark.needs("root")

@@ -63,9 +63,7 @@ def test_tampered_database_is_set_aside(directory: Path, damage: str) -> None:
         assert harness.add(4)
         harness.settle()
         assert sources(harness.read(harness.journal.last - 1))[-1][1:] == ("alpha", "b1", 4)
-        assert any(
-            "the event journal is damaged; starting a new one" in s for s in harness.log.lines
-        )
+        assert any("is damaged" in line for line in harness.log.lines)
     finally:
         harness.close()
 

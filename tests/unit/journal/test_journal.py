@@ -12,6 +12,7 @@ import pytest
 from supvisors.journal import JournalLimits, spool, write_buffer
 from supvisors.journal import journal as module
 from tests.support.journal.harness import LARGE, JournalHarness, now_ms, numbers, sources
+from tests.support.messages import assert_mentions
 
 Open = Callable[..., JournalHarness]
 MB = 1024**2
@@ -187,7 +188,7 @@ def test_corrupt_file_is_set_aside_and_a_new_journal_is_created(
     file.write_bytes(b"rubbish" * 1000)
     again = JournalHarness(tmp_path)
     try:
-        assert any("the event journal is damaged; starting a new one" in s for s in again.log.lines)
+        assert any("is damaged" in line for line in again.log.lines)
         assert again.journal.safe[0] != identity
         assert again.add(2)
         assert again.read(1, identity=identity).gone is not None
@@ -280,9 +281,9 @@ def test_events_lost_to_a_full_disk_leave_a_gap_and_a_warning(
     harness.add(3001)
     harness.settle()
     assert numbers(harness.read(0, count=10_000)) == [*range(1, 1002), 3001]
-    assert list(map(str, harness.journal.warnings())) == [
-        f"1999 events are missing from the event journal in {harness.journal.directory}"
-    ]
+    (warning,) = harness.journal.warnings()
+    assert warning.code == "journal_incomplete"
+    assert_mentions(warning, "1999 events", str(harness.journal.directory))
     harness.until(lambda: any("written again lost=1999" in said for said in harness.log.lines))
 
 

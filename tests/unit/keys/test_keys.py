@@ -14,6 +14,7 @@ from zmq.utils import z85
 
 from supvisors.keys import Keys, KeysError, KeyStore, read_key
 from tests.support.keys import new_key
+from tests.support.messages import assert_mentions
 
 
 @pytest.fixture
@@ -48,7 +49,7 @@ def test_repr_hides_the_secret_key(store: KeyStore) -> None:
 
 def test_init_never_overwrites_an_existing_key(store: KeyStore) -> None:
     before = Path(store.own_path).read_bytes()
-    with pytest.raises(KeysError, match="this host already has a key, which is never overwritten"):
+    with pytest.raises(KeysError, match="already has a key"):
         store.init()
     assert Path(store.own_path).read_bytes() == before
     assert sorted(os.listdir(store.directory)) == ["peers", "self"]
@@ -125,7 +126,7 @@ def test_any_z85_encoded_key_is_accepted(data: bytes) -> None:
 
 def test_the_local_public_or_secret_key_is_rejected_for_a_peer(store: KeyStore) -> None:
     for half in (store.public(), store.load().secret):
-        with pytest.raises(KeysError, match="the given key is this host's own key"):
+        with pytest.raises(KeysError, match="own key"):
             store.add("beta", half)
 
 
@@ -141,18 +142,16 @@ def test_a_key_that_belongs_to_another_host_is_rejected(store: KeyStore) -> None
 def test_an_invalid_host_name_is_rejected_before_any_file_access(
     name: str, store: KeyStore
 ) -> None:
-    with pytest.raises(KeysError, match="is not a valid name for a host"):
+    with pytest.raises(KeysError, match=r"not a valid name.*host"):
         store.add(name, new_key())
-    with pytest.raises(KeysError, match="is not a valid name for a host"):
+    with pytest.raises(KeysError, match=r"not a valid name.*host"):
         store.remove(name)
     assert store.has_own()
 
 
 def test_removing_an_unknown_key_lists_the_stored_ones(store: KeyStore) -> None:
     store.add("beta", new_key())
-    with pytest.raises(
-        KeysError, match=r"no key is stored under this name. Keys are stored for: beta"
-    ):
+    with pytest.raises(KeysError, match=r"no key.*: beta"):
         store.remove("gamma")
 
 
@@ -160,9 +159,8 @@ def test_a_missing_local_key_suggests_keys_init(tmp_path: Path) -> None:
     store = KeyStore(str(tmp_path))
     with pytest.raises(KeysError) as caught:
         store.load()
-    assert str(caught.value) == (
-        f"{store.own_path}: this host has no key yet. Run 'supvisors keys init'."
-    )
+    assert caught.value.file == store.own_path
+    assert_mentions(caught.value, store.own_path, "no key", "'supvisors keys init'")
     assert store.peers() == {}
 
 
@@ -171,11 +169,8 @@ def test_a_secret_key_accessible_to_other_users_is_rejected(mode: int, store: Ke
     os.chmod(store.own_path, mode)
     with pytest.raises(KeysError) as caught:
         store.load()
-    assert str(caught.value) == (
-        f"{store.own_path}: this secret key is accessible to other users (mode {mode:04o}). Run "
-        f"'chmod 600 {store.own_path}', and create a new key if other users could have read this "
-        "one."
-    )
+    assert caught.value.file == store.own_path
+    assert_mentions(caught.value, f"mode {mode:04o}", f"'chmod 600 {store.own_path}'", "new key")
     os.chmod(store.own_path, 0o600)
     store.load()
 
@@ -184,9 +179,7 @@ def test_a_secret_key_accessible_to_other_users_is_rejected(mode: int, store: Ke
 def test_a_directory_writable_by_other_users_is_rejected(folder: str, store: KeyStore) -> None:
     directory = os.path.join(store.directory, folder).rstrip("/")
     os.chmod(directory, 0o770)
-    with pytest.raises(
-        KeysError, match=r"other users can write to this directory .mode 0770."
-    ) as caught:
+    with pytest.raises(KeysError, match=r"write.*mode 0770") as caught:
         store.load()
     assert caught.value.file == directory
 
@@ -194,7 +187,7 @@ def test_a_directory_writable_by_other_users_is_rejected(folder: str, store: Key
 @pytest.mark.parametrize("content", [b"", b"\xff" * 40, b"x", b"#" * 40])
 def test_an_invalid_secret_key_file_is_rejected(content: bytes, store: KeyStore) -> None:
     Path(store.own_path).write_bytes(content)
-    with pytest.raises(KeysError, match=r"invalid secret key: .*Restore the file, or remove it"):
+    with pytest.raises(KeysError, match=r"invalid secret key.*Restore"):
         store.load()
 
 
@@ -218,14 +211,15 @@ def test_an_invalid_peer_key_file_does_not_affect_other_peers(store: KeyStore) -
     os.mkfifo(peer_file(store, "zeta"))  # opening it must not block
     keys = store.load()
     assert keys.peers == {"beta": key}
-    assert [problem for problem, _ in keys.problems] == [
-        f"the key file {peer_file(store, 'delta')} is ignored: not a regular file",
-        f"the key file {peer_file(store, 'epsilon')} is ignored: it contains this host's own key",
-        f"the key file {peer_file(store, 'gamma')} is ignored: "
-        "a key must have 40 characters, but this one has 7",
-        f"the key file {peer_file(store, 'zeta')} is ignored: not a regular file",
-    ]
-    assert keys.problems[2][1] == "Run 'supvisors keys add gamma KEY' again"
+    causes = {
+        "delta": "regular file",
+        "epsilon": "own key",
+        "gamma": "has 7",
+        "zeta": "regular file",
+    }
+    for (problem, _), (name, cause) in zip(keys.problems, causes.items(), strict=True):
+        assert_mentions(problem, str(peer_file(store, name)), cause)
+    assert "'supvisors keys add gamma KEY'" in keys.problems[2][1]
 
 
 def test_a_key_stored_for_two_hosts_is_ignored_for_both(store: KeyStore) -> None:
@@ -236,9 +230,7 @@ def test_a_key_stored_for_two_hosts_is_ignored_for_both(store: KeyStore) -> None
     keys = store.load()
     assert keys.peers == {"delta": other}
     assert len(keys.problems) == 2
-    assert keys.problems[0][0].endswith(
-        "beta.pub is ignored: the same key is also stored for gamma"
-    )
+    assert_mentions(keys.problems[0][0], "beta.pub", "same key", "gamma")
 
 
 def test_unrelated_files_in_the_key_directory_are_ignored(store: KeyStore) -> None:

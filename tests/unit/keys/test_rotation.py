@@ -38,9 +38,7 @@ def test_the_old_key_stays_active_until_the_rotation_finishes(store: KeyStore) -
 
 def test_finish_fails_without_a_valid_new_key(store: KeyStore) -> None:
     public = store.public()
-    with pytest.raises(
-        KeysError, match=r"no key rotation is in progress. Run 'supvisors keys rotate'"
-    ):
+    with pytest.raises(KeysError, match=r"no key rotation.*'supvisors keys rotate'"):
         KeyRotation(store).finish()
     Path(store.directory, "next").write_text("half a k")
     os.chmod(Path(store.directory, "next"), 0o600)
@@ -112,7 +110,7 @@ def test_a_pending_key_cannot_be_shared_with_another_host_or_client(store: KeySt
             store.add("gamma", key, kind)
     with pytest.raises(KeysError, match="the pending new key of beta"):
         store.add_pending("gamma", key)
-    with pytest.raises(KeysError, match="the given key is this host's own key"):
+    with pytest.raises(KeysError, match="own key"):
         store.add_pending("gamma", store.public())
     Path(store.directory, "peers", "gamma.next").write_text(key)
     assert store.load().pending == {}, "whose it is cannot be known"

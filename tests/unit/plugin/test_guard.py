@@ -13,6 +13,7 @@ import pytest
 
 from supvisors import plugin
 from supvisors.plugin.guard import Guard
+from tests.support.messages import internal_errors
 
 
 def fail(text: str = "boom") -> int:
@@ -39,7 +40,9 @@ def test_exception_is_logged_and_the_default_is_returned(guard: Guard, logger: A
     assert guard.wrap(fail, 7)("the disk is gone") == 7
     assert guard.failures == {"fail": 1}
     logged = logger.getvalue().decode()
-    assert logged.startswith("CRIT supvisors: internal error inside the plugin, in fail;")
+    (entry,) = internal_errors(logged)
+    assert entry.startswith("CRIT supvisors: ")
+    assert "in fail;" in entry
     assert "Traceback" in logged
     assert "RuntimeError: the disk is gone" in logged
 

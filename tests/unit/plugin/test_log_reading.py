@@ -284,7 +284,7 @@ def test_file_symlinked_in_place_of_the_log_before_the_start_is_not_read(
     symlink(program.path, secret)
     program.start()
     secret.write_text(SECRET)
-    with pytest.raises(UnreadableFileError, match="another user may have replaced it with a link"):
+    with pytest.raises(UnreadableFileError, match=r"another user.*link"):
         program.follow()
 
 

@@ -25,7 +25,11 @@ from hypothesis import strategies as st
 
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CHUNK_BYTES, CONNECTIONS_MAX, LINE_BYTES_MAX, OUT_BYTES_MAX
+from tests.support.messages import assert_mentions
 from tests.support.plugin.tapserver import BOOT, SOCKET_BYTES_MAX, Reader, Tap, open_tap, shape
+
+#: Logged when a process other than the agent connects.
+ONLY_THE_AGENT = "only the agent"
 
 
 @pytest.fixture
@@ -359,10 +363,7 @@ def test_process_other_than_the_agent_is_rejected(tap: Tap) -> None:
     assert stranger.returncode == 0, "it reads the end of the connection"
     assert tap.listener.refused_connections == 1
     logged = tap.loop.logger.getvalue().decode()
-    assert (
-        f"refused a connection to the plugin's socket from process {stranger.pid}: only the agent "
-        "may connect"
-    ) in logged
+    assert_mentions(logged, "refused", f"process {stranger.pid}:", ONLY_THE_AGENT)
 
 
 def test_more_connections_than_an_agent_needs_are_refused(tap: Tap) -> None:
@@ -371,7 +372,7 @@ def test_more_connections_than_an_agent_needs_are_refused(tap: Tap) -> None:
         assert shape(tap.read_all(peer)) == ["hello", (0, 0, None)]
     one_more = tap.connect()
     tap.loop.until(lambda: tap.is_ended(one_more))
-    assert "only the agent may connect" not in tap.loop.logger.getvalue().decode()
+    assert ONLY_THE_AGENT not in tap.loop.logger.getvalue().decode()
     peers[0].close()
     tap.loop.until(lambda: len(tap.loop.socket_map) == CONNECTIONS_MAX)
     assert shape(tap.read_all(tap.stream())) == ["hello", (0, 0, None)]

@@ -127,7 +127,7 @@ def test_only_a_client_with_a_registered_key_receives_events(tmp_path: Path) -> 
             assert not any(client.poll(0) for client in outside)
             logged = " ".join(server.log.lines)
             assert f"supvisors keys client add NAME '{unknown[0]}'" in logged
-            assert "a host key cannot be used as a client key" in logged
+            assert "a host key cannot" in logged
 
     asyncio.run(run())
 

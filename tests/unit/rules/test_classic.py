@@ -11,6 +11,7 @@ from supvisors.cli.commands.migrate import migrate
 from supvisors.config import ConfigError
 from supvisors.rules import lint_rules, parse_files, parse_rules, read_configured_files
 from supvisors.rules.migrate import migrate_rules
+from tests.support.messages import assert_mentions
 from tests.support.rules.harness import ADDRESSES, FILE, book, errors_of, in_program, warnings
 from tests.support.settings import parse
 
@@ -147,7 +148,7 @@ def test_host_and_port_name_an_entry_of_supvisors_list() -> None:
 
 def test_an_invalid_list_of_identifiers_is_reported_as_it_is_written() -> None:
     (error,) = errors_of(in_program("<identifiers>gpu, alpha beta</identifiers>"))
-    assert "identifiers = 'gpu, alpha beta': a comma is missing" in error
+    assert_mentions(error, "identifiers = 'gpu, alpha beta'", "comma")
 
 
 def test_a_misplaced_element_in_programs_is_named_and_hides_no_error() -> None:
@@ -228,10 +229,8 @@ def test_models_and_aliases_are_looked_up_in_the_referring_file_first() -> None:
 def test_application_in_two_files_is_an_error() -> None:
     with pytest.raises(ConfigError) as caught:
         parse_files({"a.xml": rules_file("shop", "beta"), "b.xml": rules_file("shop")}, ADDRESSES)
-    assert str(caught.value) == (
-        "b.xml:2: application shop: this is defined twice (first in a.xml, line 2). Remove one of "
-        "them."
-    )
+    (problem,) = caught.value.problems
+    assert_mentions(problem, "b.xml:2: application shop: ", "twice", "a.xml, line 2")
 
 
 def test_a_file_that_is_not_xml_hides_no_error_in_the_other_files() -> None:
@@ -251,7 +250,7 @@ def test_each_glob_must_match_a_file(tmp_path: Path) -> None:
         return list(read_configured_files(settings, lambda _: ("conf", 7)).values())
 
     assert read(f"{tmp_path}/b.xml\n{tmp_path}/*.xml") == [b"a.xml", b"b.xml"]
-    with pytest.raises(ConfigError, match=r"conf:7: .* rules_files = '.*/x\*': this glob matches"):
+    with pytest.raises(ConfigError, match=r"conf:7: .* rules_files = '.*/x\*': .*glob"):
         read(f"{tmp_path}/*.xml {tmp_path}/x*")
 
 

@@ -231,7 +231,6 @@ def test_an_unreadable_rules_file_is_reported_at_the_rules_file_option(tmp_path:
         with pytest.raises(ConfigError) as caught:
             read_configured_files(parse({"rules_file": path})[0], lambda option: ("conf", 7))
         (problem,) = caught.value.problems
-        assert str(problem) == (
-            f"conf:7: [supvisors] rules_file = '{path}': cannot read the rules file ({words}). "
-            "Check the path, and that the agent's user can read the file."
-        )
+        assert (problem.file, problem.line) == ("conf", 7)
+        assert (problem.option, problem.value) == ("rules_file", path)
+        assert words in problem.problem

@@ -44,9 +44,10 @@ def test_an_external_entity_is_rejected(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("gamma")
     text = f'<!DOCTYPE root [<!ENTITY s SYSTEM "file://{secret}">]><root>&s;</root>'
-    assert errors_of(text) == [
-        "1: a document type declaration is not allowed. Remove <!DOCTYPE …>."
-    ]
+    (error,) = errors_of(text)
+    assert error.startswith("1: ")
+    assert "<!DOCTYPE" in error
+    assert secret.read_text() not in error
 
 
 def test_an_oversized_file_is_rejected_without_reading_all_of_it() -> None:

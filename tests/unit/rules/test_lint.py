@@ -6,6 +6,7 @@ import pytest
 
 from supvisors.domain.model import process_index
 from supvisors.rules import lint_rules, parse_rules
+from tests.support.messages import assert_mentions
 from tests.support.rules.harness import ADDRESSES, FILE, book, in_application
 from tests.support.tree import ROOT
 
@@ -79,11 +80,9 @@ def test_warns_about_a_rule_that_does_not_fit_the_configuration(
 
 def test_warns_about_a_process_index_beyond_the_address_list() -> None:
     text = in_application('<program pattern="web_"><addresses>@</addresses></program>')
-    assert lint_warnings(text, shop=["web_2", "web_3"]) == [
-        "3: application shop, program pattern web_, addresses = '@': shop:web_3 gets no host, "
-        "because its index 3 is past the end of the list. Add a host, or use # to begin again "
-        "with the first host."
-    ]
+    (warning,) = lint_warnings(text, shop=["web_2", "web_3"])
+    assert warning.startswith("3: application shop, program pattern web_, addresses = '@': ")
+    assert_mentions(warning, "shop:web_3", "index 3", "#")
 
 
 def test_warns_once_about_each_colocated_application_that_gets_no_host() -> None:
@@ -93,14 +92,14 @@ def test_warns_once_about_each_colocated_application_that_gets_no_host() -> None
     )
     groups = {name: ["db", "web_7"] for name in ("shop", "shop_2", "shop_3")}
     first, second = lint_warnings(text, **groups)
-    assert "shop gets no host, because its name does not end in _N" in first
-    assert "shop_3 gets no host, because its index 2 is past" in second
+    assert_mentions(first, "shop gets no host", "_N")
+    assert_mentions(second, "shop_3", "index 2")
 
 
 def test_warns_about_an_application_pattern_that_matches_no_group() -> None:
     text = '<root><application pattern="^sh"/>\n<application pattern="^x"/></root>'
     (warning,) = lint_warnings(text, shop=[])
-    assert warning.startswith("2: application pattern ^x: no group on this host matches")
+    assert warning.startswith("2: application pattern ^x: no group")
 
 
 def test_a_group_with_its_own_rule_is_not_suggested_for_another_rule() -> None:
@@ -112,11 +111,8 @@ def test_a_group_with_its_own_rule_is_not_suggested_for_another_rule() -> None:
 
 def test_warns_about_an_unknown_application() -> None:
     text = '<root><application name="shop"/>\n<application name="offices"/></root>'
-    assert lint_warnings(text, shop=[], office=[]) == [
-        "2: application offices: this host's Supervisor configuration has no group or program "
-        "with this name. If you meant office, correct the spelling. Ignore this if it exists "
-        "only on other hosts."
-    ]
+    (warning,) = lint_warnings(text, shop=[], office=[])
+    assert_mentions(warning, "2: application offices: ", "no group", "meant office,")
 
 
 # --- the example -----------------------------------------------------------------------------

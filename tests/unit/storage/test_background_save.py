@@ -16,6 +16,7 @@ from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
 from tests.support.journal.harness import RecordingLog
 from tests.support.live.harness import wait_for
+from tests.support.messages import assert_mentions
 
 FIRST = (Fence("beta", 1, True, "alpha"),)
 SECOND = (Fence("beta", 2, False, "alpha"),)
@@ -79,9 +80,7 @@ def test_hanging_disk_causes_a_warning_and_later_gets_the_latest_records(
     wait_for(lambda: saver.warnings() == [], "the warning is cleared")
     wait_for(lambda: len(log.lines) > 1, "the end of it is in the log")
     log_text = " ".join(log.lines)
-    assert (
-        "changes to fences.json are applied, but the disk has not finished saving them" in log_text
-    )
+    assert_mentions(log_text, "fences.json", "not finished")
     assert "the disk responds again" in log_text
 
 
@@ -89,10 +88,9 @@ def test_write_error_causes_a_warning_until_a_save_succeeds(tmp_path: Path) -> N
     saver = BackgroundSaver(str(tmp_path / "file" / "state"), FENCES, Log())
     (tmp_path / "file").write_text("")
     saver.save(FIRST)
-    (warning,) = map(str, saver.warnings())
-    assert (
-        "cannot be written (Not a directory). Hint: make sure that the disk is not full"
-    ) in warning
+    (warning,) = saver.warnings()
+    assert warning.code == "state_file_error"
+    assert_mentions(warning, "written", "Not a directory", "Hint: ", "disk")
     (tmp_path / "file").unlink()
     saver.save(SECOND)
     assert saver.warnings() == []

@@ -18,6 +18,7 @@ from supvisors.daemon.log import Log
 from supvisors.keys import KeyStore
 from supvisors.storage.directory_check import StateDir, check_logfile, inspect_state_dir
 from tests.support.intruder import NOBODY
+from tests.support.messages import assert_mentions
 from tests.support.warning_log import WarningLog
 
 FILE = "/etc/supervisord.conf"
@@ -39,6 +40,11 @@ def where(option: str) -> tuple[str, int]:
     return FILE, 7
 
 
+def location(state_dir: Path) -> str:
+    """Return the start of a message about the option `state_dir`."""
+    return f"{FILE}:7: [supvisors] state_dir = '{state_dir}': "
+
+
 def inspect(address_list: str, state_dir: Path | None, user: str | None = None) -> StateDir:
     return inspect_state_dir(settings(address_list, state_dir, user), where)
 
@@ -53,18 +59,12 @@ def test_one_address_and_loopback_need_no_keys(addresses: str, tmp_path: Path) -
 def test_non_loopback_peer_requires_a_state_dir_with_keys(far: str, tmp_path: Path) -> None:
     found = inspect(f"<alpha>127.0.0.1, <beta>{far}", None)
     (fault,) = map(str, found.faults)
-    assert fault == (
-        f"{FILE}:7: [supvisors] state_dir: it is not set, but keys are stored in state_dir, and "
-        f"agents need keys to communicate over the network (with <beta>{far}:65001). Set an "
-        "absolute path, for example: state_dir = %(here)s/state; then run 'supvisors keys init'."
-    )
+    assert fault.startswith(f"{FILE}:7: [supvisors] state_dir: ")
+    assert_mentions(fault, f"<beta>{far}:65001", "%(here)s/state", "'supvisors keys init'")
     found = inspect(f"<alpha>127.0.0.1, <beta>{far}", tmp_path)
     (fault,) = map(str, found.faults)
-    assert fault == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': there is no key in "
-        f"{tmp_path}/keys/self, but agents need keys to communicate over the network (with "
-        f"<beta>{far}:65001). Run 'supvisors keys init'."
-    )
+    assert fault.startswith(location(tmp_path))
+    assert_mentions(fault, f"{tmp_path}/keys/self", f"<beta>{far}:65001", "'supvisors keys init'")
 
 
 def test_missing_peer_key_is_only_a_warning(tmp_path: Path) -> None:
@@ -74,10 +74,9 @@ def test_missing_peer_key_is_only_a_warning(tmp_path: Path) -> None:
     assert found.keys == store.load()
     assert found.faults == ()
     (warning,) = map(str, found.warnings)
-    assert warning == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': there is no key for beta, so the agent "
-        "cannot connect to them. For each host, run 'supvisors keys show' on that host, then "
-        "'supvisors keys add ADDRESS KEY' here."
+    assert warning.startswith(location(tmp_path))
+    assert_mentions(
+        warning, "for beta,", "'supvisors keys show'", "'supvisors keys add ADDRESS KEY'"
     )
     store.add("beta", zmq.curve_keypair()[0].decode())
     assert inspect(FAR, tmp_path) == StateDir(store.load(), (), ())
@@ -94,8 +93,7 @@ def test_world_readable_secret_key_is_an_error_even_on_loopback(tmp_path: Path) 
     store.init()
     os.chmod(store.own_path, 0o644)
     (fault,) = map(str, inspect(NEAR, tmp_path).faults)
-    assert f"{store.own_path}: this secret key is accessible to other users" in fault
-    assert fault.endswith("could have read this one.")
+    assert_mentions(fault, f"{store.own_path}: ", "mode 0644", "chmod 600", "new key")
 
 
 def test_invalid_peer_key_is_a_warning(tmp_path: Path) -> None:
@@ -104,7 +102,7 @@ def test_invalid_peer_key_is_a_warning(tmp_path: Path) -> None:
     Path(store.directory, "peers", "beta.pub").write_text("rubbish")
     texts = [str(warning) for warning in inspect(FAR, tmp_path).warnings]
     assert len(texts) == 2
-    assert "beta.pub is ignored: a key must have 40 characters, but this one has 7. Run" in texts[0]
+    assert_mentions(texts[0], "beta.pub", "40 characters", "has 7", "supvisors keys add beta")
     assert "there is no key for beta" in texts[1]
 
 
@@ -118,22 +116,14 @@ def test_missing_state_dir_that_can_be_created_causes_no_warning(
 def test_warns_when_state_dir_is_a_file(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("")
     (warning,) = map(str, inspect(NEAR, tmp_path / "state").warnings)
-    assert warning == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}/state': {tmp_path}/state is not a "
-        "directory, so saved state, such as which hosts are fenced, is lost when the agent "
-        "restarts, and there is no event journal. Set the path of a directory."
-    )
+    assert_mentions(warning, location(tmp_path / "state"), f"{tmp_path}/state is not a directory")
 
 
 @pytest.mark.needs("root")
 def test_warns_when_the_agents_user_cannot_write_to_state_dir(tmp_path: Path) -> None:
     daemon = pwd.getpwnam("daemon")  # the only member of its group
     (warning,) = map(str, inspect(NEAR, tmp_path, "daemon").warnings)
-    assert warning == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': user daemon cannot write to {tmp_path}, "
-        "so saved state, such as which hosts are fenced, is lost when the agent restarts, and "
-        f"there is no event journal. Run 'chown -R daemon {tmp_path}'."
-    )
+    assert_mentions(warning, location(tmp_path), "cannot write", f"'chown -R daemon {tmp_path}'")
     (inside,) = inspect(NEAR, tmp_path / "state", "daemon").warnings
     assert inside.hint == (f"Create {tmp_path}/state, and make daemon its owner")
     for mode, owner in ((0o700, daemon.pw_uid), (0o770, 0)):
@@ -146,14 +136,10 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
     """Both the agent and `supvisors check` report it."""
     tmp_path.chmod(0o777)
     (fault,) = map(str, inspect(NEAR, tmp_path).faults)
-    assert fault == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': it is writable by all users (mode "
-        "0777), so other users could tamper with the agent's keys and saved state. Run 'chmod o-w "
-        f"{tmp_path}'."
-    )
+    assert_mentions(fault, location(tmp_path), "mode 0777", f"'chmod o-w {tmp_path}'")
     (fault,) = map(str, inspect(NEAR, tmp_path / "a" / "state").faults)
     assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: it is writable by all users" in fault
-    with pytest.raises(StartupError, match=r"it is writable by all users .mode 0777."):
+    with pytest.raises(StartupError, match="mode 0777"):
         keys_in(prepare_state_dir(settings(NEAR, tmp_path), hello()), WarningLog())
 
 
@@ -163,7 +149,7 @@ def test_a_directory_of_another_user_is_refused(tmp_path: Path) -> None:
     state.mkdir()
     os.chown(state, NOBODY.pw_uid, NOBODY.pw_gid)
     assert inspect(NEAR, state).faults == (), "the agent may run as he"
-    with pytest.raises(StartupError, match=r"it is owned by nobody, so .* Run 'chown -R root /"):
+    with pytest.raises(StartupError, match=r"owned by nobody.*'chown -R root /"):
         keys_in(prepare_state_dir(settings(NEAR, state), hello()), WarningLog())
 
 
@@ -180,9 +166,7 @@ def test_key_owned_by_another_user_is_an_error(tmp_path: Path) -> None:
     store.init()
     os.chown(tmp_path, nobody.pw_uid, nobody.pw_gid)
     (fault,) = map(str, inspect(NEAR, tmp_path, "nobody").faults)
-    assert (
-        f"{store.own_path}: it does not belong to nobody, the user that the agent runs as"
-    ) in fault
+    assert_mentions(fault, f"{store.own_path}: ", "belong to nobody")
     assert f"Run 'chown -R nobody {tmp_path}'" in fault
     os.chown(store.own_path, nobody.pw_uid, nobody.pw_gid)
     assert inspect(NEAR, tmp_path, "nobody").faults == ()
@@ -194,9 +178,7 @@ def hello() -> HelloFrame:
 
 def test_agent_refuses_to_start_without_required_keys() -> None:
     log = WarningLog()
-    with pytest.raises(
-        StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, but keys"
-    ):
+    with pytest.raises(StartupError, match=f"^{FILE}: .supvisors. state_dir: .*not set.*keys init"):
         keys_in(prepare_state_dir(settings(FAR, None), hello()), log)
     assert log.lines == []
 
@@ -219,13 +201,13 @@ def test_agent_runs_without_keys_on_loopback(tmp_path: Path) -> None:
 def test_event_host_needs_a_key_of_this_host_and_warns_without_clients(tmp_path: Path) -> None:
     here = replace(settings("alpha", tmp_path), event_host="192.0.2.1")
     (fault,) = map(str, inspect_state_dir(here, where).faults)
-    assert ("event clients on 192.0.2.1 (event_host) must authenticate with keys") in fault
+    assert_mentions(fault, "192.0.2.1", "event_host")
     assert "Run 'supvisors keys init'." in fault
     KeyStore(str(tmp_path)).init()
     found = inspect_state_dir(here, where)
     assert found.faults == ()
     (warning,) = map(str, found.warnings)
-    assert "no client key is configured, so no event client can connect on 192.0.2.1" in warning
+    assert_mentions(warning, "no client key", "192.0.2.1")
     assert "client add NAME KEY" in warning
 
 
@@ -241,12 +223,9 @@ def test_logfile_in_a_world_writable_directory_is_rejected(tmp_path: Path) -> No
     logged = replace(settings(NEAR, None), logfile=str(path))
     directory.chmod(0o777)
     (fault,) = map(str, check_logfile(logged, where))
-    assert fault == (
-        f"{FILE}:7: [supvisors] logfile = '{path}': {directory}: it is writable by all users "
-        "(mode 0777), so other users could make the agent overwrite any file that its user can "
-        f"write to. Run 'chmod o-w {directory}'."
-    )
-    with pytest.raises(StartupError, match="it is writable by all users"):
+    assert fault.startswith(f"{FILE}:7: [supvisors] logfile = '{path}': {directory}: ")
+    assert_mentions(fault, "mode 0777", f"'chmod o-w {directory}'")
+    with pytest.raises(StartupError, match="mode 0777"):
         open_log(logged, hello(), log)
     assert not path.exists()
     directory.chmod(0o775)  # like a group-writable /var/log

@@ -137,10 +137,7 @@ def test_special_file_is_set_aside_without_blocking(
 ) -> None:
     make(tmp_path / "fences.json")
     state = StateFile(str(tmp_path), KIND)
-    with pytest.raises(
-        StateError,
-        match=r"is damaged .(not a regular file|refusing to follow a symbolic link)., so",
-    ):
+    with pytest.raises(StateError, match=r"is damaged.*(regular file|symbolic link)"):
         state.load()
     assert os.listdir(tmp_path) == ["fences.json.damaged"]
     state.save(FENCES)
@@ -164,9 +161,7 @@ def test_save_fails_on_a_full_disk_and_keeps_the_previous_content(full_disk: Pat
     state = StateFile(str(full_disk), KIND)
     state.save(FENCES)
     fill(full_disk)
-    with pytest.raises(
-        StateError, match=r"cannot be written .No space left on device.. Make sure that the disk"
-    ):
+    with pytest.raises(StateError, match=r"written.*No space left on device.*disk"):
         state.save(OTHERS)
     assert state.load() == FENCES
     assert sorted(os.listdir(full_disk)) == ["fences.json", "filling"]

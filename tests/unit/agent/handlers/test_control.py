@@ -32,6 +32,7 @@ from supvisors.domain.model import (
 from tests.support.agent.contexts import VIEW, WEB_2, context_for
 from tests.support.command_requests import request_of
 from tests.support.core.fixed_rules import FixedRules
+from tests.support.messages import assert_mentions
 
 RULES = FixedRules(
     {"web:web_1": ProcessRule(start_sequence=1)}, {"web": ApplicationRule(start_sequence=1)}
@@ -360,7 +361,7 @@ def test_master_command_is_rejected_without_a_master(name: str, params: list[obj
 def test_master_command_is_rejected_during_a_shutdown(name: str, params: list[object]) -> None:
     fault, text = rejection(of(ENDING, conflicts=("web:web_1",)), name, *params)
     assert fault == "SHUTDOWN_STATE"
-    assert text.startswith("Supvisors is SHUTTING_DOWN and accepts no new commands. Hint: ")
+    assert_mentions(text, "SHUTTING_DOWN", "Hint: ")
 
 
 @pytest.mark.parametrize(("name", "params"), OF_MASTER)
@@ -371,7 +372,7 @@ def test_command_that_starts_processes_is_rejected_without_a_quorum(
     if name in STARTING:
         fault, text = rejection(context, name, *params)
         assert fault == "FAILED"
-        assert text.startswith("no quorum: 1 of 2 hosts can be reached")
+        assert_mentions(text, "no quorum", "1 of 2")
         assert "bring the missing hosts back" in text
     else:
         assert isinstance(perform(context, name, params), Deferred)

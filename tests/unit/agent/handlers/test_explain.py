@@ -297,7 +297,7 @@ def test_remote_timestamps_are_converted_to_the_local_clock() -> None:
 @pytest.mark.parametrize("name", ["why", "get_process_facts", "get_process_rules"])
 def test_unknown_process_is_rejected_with_bad_name(name: str) -> None:
     with pytest.raises(
-        CommandRejectedError, match=r"no process is named 'web:web_9'. Did you mean"
+        CommandRejectedError, match=r"no process .*'web:web_9'.*Did you mean"
     ) as error:
         perform(CONTEXT, name, ["web:web_9"])
     assert error.value.fault == "BAD_NAME"
@@ -315,7 +315,5 @@ def test_why_rejects_a_process_that_was_just_removed() -> None:
 
 @pytest.mark.parametrize("command", ["get_application_rules", "why_application"])
 def test_unknown_application_is_rejected_with_the_known_names(command: str) -> None:
-    with pytest.raises(
-        CommandRejectedError, match=r"no application is named 'wep'. Did you mean 'web'"
-    ):
+    with pytest.raises(CommandRejectedError, match=r"no application .*'wep'.*mean 'web'"):
         perform(CONTEXT, command, ["wep"])

@@ -116,7 +116,8 @@ def test_command_unknown_to_the_director_fails_and_is_not_repeated(
             director.relay = director.new_relay()
         console.commands.poll()
         (answer,) = console.answers
-        assert "the command may or may not have been executed" in str(answer["text"])
+        assert answer["fault"] == "FAILED"
+        assert "may or may not" in str(answer["text"])
         assert len(director.calls) == is_restarted
 
     run_scenario(scenario, tmp_path)

@@ -18,9 +18,10 @@ from supvisors.core.protocol.inputs import (
 from supvisors.core.protocol.messages import Absence, AbsentPeer, Digests, Fence, Vote
 from supvisors.core.protocol.outputs import SendHeartbeat
 from supvisors.domain.notice import Notice
-from tests.support.core.notices import warned
+from tests.support.core.notices import assert_only_warning, assert_warns, warned
 from tests.support.core.stage import LOCAL, Stage, of, stage
 from tests.support.core.taps import tap
+from tests.support.messages import assert_mentions
 
 #: The absence record that gamma sends when it is shut down.
 GAMMA_OFF = Absence("gamma", True, 7, "gamma")
@@ -39,16 +40,15 @@ def test_warns_when_the_quorum_is_lost() -> None:
     for peer in cluster.peers.values():
         peer.heartbeats = False
     cluster.seconds(6)
-    assert "no quorum: only 1 of 3 hosts can be reached and 2 are needed" in warnings(cluster)
+    assert_warns(cluster.core.view(), "no_quorum", "1 of 3", " 2 ")
 
 
 def test_warns_about_a_silent_host_until_it_is_marked_absent() -> None:
     cluster = stage("beta", "gamma")
     cluster.peers["gamma"].heartbeats = False
     cluster.seconds(8)
-    assert warnings(cluster) == (
-        "gamma is SILENT: no heartbeat for 8 s. Hint: check that the host, its supervisord and its "
-        "network are up"
+    assert_only_warning(
+        cluster.core.view(), "host_silent", "gamma", "SILENT", " 8 s", "supervisord", "network"
     )
     cluster.handle_input(SetAbsence("gamma"))
     assert warnings(cluster) == ""
@@ -61,28 +61,27 @@ def test_warns_about_a_host_that_was_shut_down_until_it_is_marked_absent() -> No
     )
     cluster.peers["gamma"].heartbeats = False
     cluster.seconds(6)
-    assert "gamma is SILENT: its supervisord was shut down. Hint" in warnings(cluster)
-    assert "stay off, run 'supvisors absent gamma' to clear this warning" in warnings(cluster)
+    assert_warns(cluster.core.view(), "host_shut_down", "SILENT", "'supvisors absent gamma'")
     cluster.handle_input(SetAbsence("gamma"))
     assert warnings(cluster) == ""
 
 
 def test_warns_about_unknown_and_checking_hosts() -> None:
     cluster = stage("beta", "gamma", met=False)
-    assert ("gamma is UNKNOWN: no heartbeat since this host's agent started 0 s ago") in warnings(
-        cluster
-    )
+    (warning,) = warned(cluster.core.view(), "host_silent", "host:gamma")
+    assert_mentions(warning, "gamma", "UNKNOWN", "started 0 s")
     cluster.handle_input(tap(LOCAL).loaded())
     cluster.seconds(1)
-    assert "gamma is CHECKING for 0 s: waiting for its process list" in warnings(cluster)
+    (warning,) = warned(cluster.core.view(), "host_joining", "host:gamma")
+    assert_mentions(warning, "gamma", "CHECKING", " 0 s")
 
 
 def test_warns_about_a_fenced_host_until_it_is_unfenced() -> None:
     cluster = stage("beta", "gamma")
     cluster.handle_input(SetFence("beta", True))
     cluster.handle_input(LinkCut("beta"))
-    assert "beta is ISOLATED: fenced by alpha. Hint: run 'supvisors unfence beta'" in warnings(
-        cluster
+    assert_warns(
+        cluster.core.view(), "host_fenced", "ISOLATED", "by alpha", "'supvisors unfence beta'"
     )
     cluster.handle_input(SetFence("beta", False))
     cluster.seconds(1)
@@ -102,9 +101,8 @@ def test_warning_about_a_stopped_agent_does_not_blame_the_network() -> None:
     cluster.handle_input(cluster.peers["beta"].ticked(1, leaving="agent", grace_s=15))
     cluster.peers["beta"].heartbeats = False
     cluster.seconds(6)
-    assert warnings(cluster) == (
-        "the agent on beta exited 6 s ago and has not come back yet. Hint: unless it is being "
-        "restarted, run 'supervisorctl start supvisors' on that host"
+    assert_only_warning(
+        cluster.core.view(), "agent_exited", "beta", " 6 s", "'supervisorctl start supvisors'"
     )
 
 
@@ -128,8 +126,7 @@ def test_warns_when_an_agent_is_down_but_its_supervisord_is_alive(
     for _ in range(8):
         cluster.seconds(1)
         cluster.handle_input(ProbeReport("gamma", "lives", "boot", agent, why))
-    assert f"the agent on gamma is down ({words}" in warnings(cluster)
-    assert "is alive. The host's process states were last reported 8 s ago" in warnings(cluster)
+    assert_warns(cluster.core.view(), "agent_down", "gamma", f"({words}", " 8 s")
 
 
 def test_follower_warns_about_a_down_agent_that_the_master_reports() -> None:
@@ -147,7 +144,7 @@ def test_follower_warns_about_a_down_agent_that_the_master_reports() -> None:
     assert "agent" not in warnings(cluster), "gamma is reachable from here"
     cluster.peers["gamma"].heartbeats = False
     cluster.seconds(8)
-    assert "the agent on gamma is down (stopped by an operator)" in warnings(cluster)
+    assert_warns(cluster.core.view(), "agent_down", "gamma", "stopped by an operator")
 
 
 def test_warns_when_a_peer_has_different_options_or_another_address_list() -> None:
@@ -156,8 +153,9 @@ def test_warns_when_a_peer_has_different_options_or_another_address_list() -> No
         cluster.peers["beta"].heartbeat, digests=Digests("other", "other")
     )
     cluster.seconds(1)
-    assert "beta and this host differ in their address_list" in warnings(cluster)
-    assert "beta and this host differ in their cluster-wide options" in warnings(cluster)
+    addresses, options = warned(cluster.core.view(), "configuration_differs", "host:beta")
+    assert_mentions(addresses.title, "beta", "address_list")
+    assert_mentions(options.title, "beta", "options")
 
 
 @pytest.mark.parametrize(("digest", "is_order"), [("hosts.reversed", True), ("more.order", False)])
@@ -178,9 +176,7 @@ def test_warns_when_a_peer_uses_different_rules() -> None:
     cluster = stage("beta", digests=Digests(rules="1d"))
     cluster.peers["beta"].heartbeat = replace(cluster.peers["beta"].heartbeat, digests=Digests())
     cluster.seconds(1)
-    assert "beta uses different rules from this host (checksum none there, 1d here)" in warnings(
-        cluster
-    )
+    assert_warns(cluster.core.view(), "rules_differ", "beta", "none there", "1d here")
     assert cluster.core.view().rules == ((LOCAL, "1d"), ("beta", ""))
     cluster.peers["beta"].heartbeats = False
     cluster.seconds(7)
@@ -193,13 +189,13 @@ def test_warnings_name_the_options_and_versions_that_differ() -> None:
     theirs = Digests("a", "t", "r", ("auto_fence = false", "quorum = 3"), "1.1")
     cluster.peers["beta"].heartbeat = replace(cluster.peers["beta"].heartbeat, digests=theirs)
     cluster.seconds(1)
-    assert "options (quorum = 3 on beta; quorum = 2 here). Hint: make the [supvisors]" in warnings(
-        cluster
+    assert_warns(
+        cluster.core.view(),
+        "configuration_differs",
+        "(quorum = 3 on beta; quorum = 2 here)",
+        "[supvisors]",
     )
-    assert (
-        "beta runs Supvisors 1.1, but this host runs 1.0. "
-        "Hint: upgrade the host with the older version"
-    ) in warnings(cluster)
+    assert_warns(cluster.core.view(), "version_differs", "beta", "1.1", "1.0", "upgrade")
 
 
 def test_warnings_of_a_peer_are_shown_with_its_name() -> None:
@@ -250,17 +246,17 @@ def test_warns_about_recently_dropped_messages() -> None:
     cluster.handle_input(SetFence("beta", True))
     cluster.handle_input(LinkCut("beta"))
     cluster.handle_input(cluster.peers["beta"].ticked(1))
-    assert "1 messages from beta were dropped" in warnings(cluster)
+    assert_warns(cluster.core.view(), "messages_dropped", "1 message", "beta")
     cluster.peers["beta"].heartbeats = False
     cluster.seconds(round(RECENT_S))
-    assert "were dropped" not in warnings(cluster)
+    assert not warned(cluster.core.view(), "messages_dropped")
 
 
 def test_warns_when_a_running_peer_is_fenced_by_another_host() -> None:
     cluster = stage("beta", "gamma")
     auto = Fence("beta", 0, True, "gamma", auto=True)
     cluster.handle_input(cluster.peers["gamma"].ticked(1, fences=(auto,)))
-    assert "gamma has fenced beta, which this host sees as RUNNING" in warnings(cluster)
+    assert_warns(cluster.core.view(), "fence_differs", "gamma", "beta", "RUNNING")
 
 
 def test_warning_explains_why_there_is_no_master() -> None:

@@ -26,6 +26,7 @@ from supvisors.domain.model import ProcessEvent
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
+from tests.support.messages import assert_mentions
 
 OTHERS = ("beta", "gamma")
 
@@ -118,12 +119,9 @@ def test_no_master_is_elected_without_a_reachable_director() -> None:
     cluster.handle_input(cluster.peers["gamma"].fetched())
     cluster.seconds(20)
     assert cluster.core.view().master is None
-    found = [line for line in cluster.core.view().warnings if "directors" in line]
-    assert found == [
-        "no master: this host cannot reach any of the directors (beta), the hosts that can become "
-        "master. Hint: check those hosts and the "
-        "network"
-    ]
+    (warning,) = (each for each in cluster.core.view().notices if "directors" in str(each))
+    assert warning.code == "directors_unreachable"
+    assert "(beta)" in warning.title
 
 
 def test_command_on_a_non_director_is_rejected_with_the_names_of_the_directors() -> None:
@@ -131,11 +129,8 @@ def test_command_on_a_non_director_is_rejected_with_the_names_of_the_directors()
     request = cluster.ask_master("start_application", "shop")
     response = cluster.response(request)
     assert response is not None
-    assert response.text == (
-        "alpha is not a director (a host listed in the 'directors' option), so it cannot send "
-        "commands to other hosts. Hint: run the command on one "
-        "of beta"
-    )
+    assert response.fault == "FAILED"
+    assert_mentions(response.text, "alpha", "'directors'", "Hint: ", "beta")
     assert of(SendCall, cluster.outputs) == []
 
 

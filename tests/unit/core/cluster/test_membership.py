@@ -99,12 +99,7 @@ def test_state_of_an_unreachable_peer_is_received_through_a_host_that_can_reach_
     )
     outputs = cluster.seconds(9)
     assert "SILENT" not in published(outputs, "beta")
-    assert (
-        reasons(outputs).count(
-            "host is not directly reachable; receiving its state through another host"
-        )
-        == 1
-    )
+    assert sum("not directly reachable" in reason for reason in reasons(outputs)) == 1
     assert of(FetchStream, outputs)[-1] == FetchStream("beta", "1", whole=False, via="gamma")
     assert warned(cluster.core.view(), "host_relayed", "host:beta")
 

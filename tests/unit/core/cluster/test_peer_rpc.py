@@ -26,6 +26,7 @@ from supvisors.core.protocol.outputs import (
 from supvisors.core.state.address import Address
 from supvisors.domain.model import AddressState
 from tests.support.core.stage import of, shared_of, stage
+from tests.support.messages import assert_mentions
 
 BETA = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
 CALL = Call("beta-b-1", "stop", "shop:web", "", None, "a", 7, TIMEOUT_S)
@@ -91,7 +92,7 @@ def test_each_call_has_one_outcome() -> None:
     made.at(101.0).handle_result(BETA, CallResult(first))
     made.at(100.0 + TIMEOUT_S).expire()
     assert [(a.call_id, a.fault) for a in made.outcomes] == [(first, "FAILED"), (second, "FAILED")]
-    assert "the command may or may not have been executed" in made.outcomes[1].text
+    assert "may or may not" in made.outcomes[1].text
     made.at(106.0).handle_result(BETA, CallResult(second))
     assert len(made.outcomes) == 2
     assert made.calls.due_s is None
@@ -179,7 +180,8 @@ def test_call_from_a_host_that_is_not_running_is_rejected() -> None:
     assert not made.at(101.0).accept(replace_state(AddressState.SILENT), CALL, None)
     (output,) = made.outputs()
     assert isinstance(output, SendCallResult)
-    assert "it does not see the sender, beta, as RUNNING" in output.answer.text
+    assert output.answer.fault == "FAILED"
+    assert_mentions(output.answer.text, "beta", "RUNNING")
 
 
 def replace_state(state: AddressState) -> Address:

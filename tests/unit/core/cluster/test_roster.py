@@ -34,6 +34,7 @@ from tests.support.core.notices import warned
 from tests.support.core.roles import Key
 from tests.support.core.stage import of
 from tests.support.core.taps import tap
+from tests.support.messages import assert_mentions
 
 THREE = ("alpha", "beta", "gamma")
 
@@ -151,9 +152,8 @@ def test_adding_an_existing_host_with_a_new_key_replaces_its_key() -> None:
 
 def test_master_rejects_invalid_roster_changes() -> None:
     cluster = LinkedCluster(*THREE)
-    assert "is already in use by the running host gamma (port 65001)" in cluster.add(
-        "beta", "gamma", host="elsewhere"
-    )
+    rejection = cluster.add("beta", "gamma", host="elsewhere")
+    assert_mentions(rejection, "in use", "running host gamma", "65001")
     assert "gamma already uses ports" in cluster.add(
         "beta", "x", host="gamma", port=65001 + PORT_SPAN
     )

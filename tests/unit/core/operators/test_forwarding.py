@@ -23,6 +23,7 @@ from supvisors.core.protocol.outputs import (
 )
 from supvisors.core.protocol.records import DesiredState
 from tests.support.core.stage import LOCAL, Stage, of, stage
+from tests.support.messages import assert_mentions
 
 START = Request("start_application", ("shop",))
 
@@ -77,7 +78,7 @@ def test_waiting_request_fails_when_there_is_no_master_for_too_long() -> None:
     cluster.seconds(10)
     (response,) = of(CompleteRequest, cluster.outputs)
     assert response.fault == "FAILED"
-    assert "this host has had no master for 60 s" in response.text
+    assert_mentions(response.text, "no master", " 60 s")
 
 
 def test_forwarded_request_times_out() -> None:

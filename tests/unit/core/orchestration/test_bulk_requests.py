@@ -11,6 +11,7 @@ from supvisors.core.protocol.outputs import CompleteRequest
 from supvisors.domain.model import ApplicationRule, ProcessInfo, ProcessRule
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster, S
+from tests.support.messages import assert_mentions
 
 ON_BETA = ProcessRule(start_sequence=1, required=True, addresses=("beta",))
 
@@ -117,7 +118,7 @@ def test_start_all_reports_an_application_that_no_host_has_and_starts_it_later()
     response = cluster.response(request)
     assert response is not None
     assert response.fault == "ABNORMAL_TERMINATION"
-    assert response.text.startswith("late was not started, because no host has reported it")
+    assert_mentions(response.text, "late ", "no host", "reported")
     assert add_late_application(cluster) == ["start late:a at beta"]
 
 

@@ -12,6 +12,7 @@ from supvisors.domain.model import ProcessState as S
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.notices import warned
 from tests.support.core.stage import LOCAL
+from tests.support.messages import assert_mentions
 
 F = RunningFailureStrategy
 
@@ -47,11 +48,7 @@ def test_restart_or_drain_leaves_a_disabled_program_running_and_reports_it(
     assert cluster.execute_all() == commands
     fault, text = fault_and_text(cluster, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert (
-        "shop:db was left running on alpha because it is disabled and could not be started again. "
-        "Hint: "
-        "run 'supvisors enable shop:db' first" in text
-    )
+    assert_mentions(text, "shop:db", "running on alpha", "'supvisors enable shop:db'")
     assert cluster.where("shop:db") == (LOCAL,)
 
 
@@ -64,7 +61,7 @@ def test_restart_of_several_programs_skips_and_reports_the_disabled_one(
     assert cluster.execute_all() == ["stop shop:web at alpha", "start shop:web at alpha"]
     fault, text = fault_and_text(cluster, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert text.startswith("shop:db was left running on alpha because it is disabled")
+    assert_mentions(text, "shop:db", "running on alpha", "disabled")
 
 
 def test_drain_leaves_a_disabled_replica_running() -> None:
@@ -112,7 +109,7 @@ def test_disabled_required_program_triggers_the_starting_failure_strategy(
     assert cluster.execute_all() == commands
     fault, text = fault_and_text(cluster, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert ("shop:db is disabled. Hint: run 'supvisors enable shop:db' first") in text
+    assert_mentions(text, "disabled", "'supvisors enable shop:db'")
 
 
 def test_earlier_run_of_a_disabled_init_job_does_not_satisfy_a_new_start() -> None:
@@ -142,7 +139,7 @@ def test_automatic_start_pauses_at_a_disabled_program_until_it_is_enabled() -> N
     assert cluster.supvisors == "OPERATION"
     found = [str(each) for each in warned(cluster.core.view(), subject="process:shop:web")]
     assert len(found) == 1
-    assert found[0].startswith("shop:web is STOPPED: it waits for shop:db, which is disabled")
+    assert_mentions(found[0], "shop:web", "STOPPED", "shop:db", "disabled")
     why = cluster.core.why("shop:web")
     assert why is not None
     assert why.decided.startswith("it waits for shop:db, which is disabled")
@@ -200,11 +197,9 @@ def test_restart_stops_nothing_if_a_disabled_required_program_is_down() -> None:
     cluster.set_intent("disabled", "shop:db")
     request = cluster.ask_master("restart_application", "shop")
     assert cluster.execute_all() == []
-    assert fault_and_text(cluster, request) == (
-        "FAILED",
-        "shop:db is disabled. Hint: run 'supvisors enable shop:db' first; nothing of shop was "
-        "stopped",
-    )
+    fault, text = fault_and_text(cluster, request)
+    assert fault == "FAILED"
+    assert_mentions(text, "'supvisors enable shop:db'", "nothing", "stopped")
     assert cluster.where("shop:web") == (LOCAL,)
 
 

@@ -11,7 +11,7 @@ from supvisors.core.protocol.outputs import AppendRecord, RunLocal, SendHeartbea
 from supvisors.domain.model import AddressState, ProcessRule, RunningFailureStrategy
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.managed import ManagedCluster
-from tests.support.core.notices import warned
+from tests.support.core.notices import assert_only_warning, warned
 from tests.support.core.stage import LOCAL, of, stage
 
 F = RunningFailureStrategy
@@ -60,10 +60,9 @@ def test_orphan_is_shown_as_running_on_a_silent_host_with_a_warning() -> None:
     assert cluster.state("beta") is AddressState.SILENT
     assert (cluster.status("shop:web").state, cluster.where("shop:web")) == (S.RUNNING, ("beta",))
     assert dict(cluster.why("shop:web").places)["beta"] == "is SILENT"
-    (warning,) = [w for w in cluster.core.view().warnings if "beta" in w]
-    assert warning.startswith(
-        "the supervisord on beta died without stopping its programs (still running: shop:web)"
-    )
+    (warning,) = (each for each in cluster.core.view().notices if "beta" in str(each))
+    assert warning.code == "supervisord_died"
+    assert "running: shop:web)" in warning.title
 
 
 def test_orphan_is_stopped_before_it_is_started_elsewhere() -> None:
@@ -154,8 +153,7 @@ def test_host_is_lost_when_its_orphaned_agent_also_dies() -> None:
     cluster.lose("beta")
     cluster.mute.clear()
     assert cluster.pending() == ["start shop:web at gamma"]
-    warnings = cluster.core.view().warnings
-    assert [w[:44] for w in warnings] == ["the supervisord on beta died and its agent i"]
+    assert_only_warning(cluster.core.view(), "programs_abandoned", "beta")
 
 
 def test_warns_when_supervisord_and_agent_die_together() -> None:

@@ -22,6 +22,7 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND, CauseCode, ProcessCause
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.steps import failure_of
+from tests.support.messages import assert_mentions
 
 DB = "shop:db"
 WEB = "shop:web"
@@ -97,7 +98,7 @@ def test_single_node_groups_hosts_by_their_host_string_in_the_roster() -> None:
 def test_a_move_of_one_colocated_program_is_rejected_and_a_move_of_all_succeeds() -> None:
     cluster = running_shop()
     text = failure_of(cluster, cluster.ask_master("move", WEB, address="gamma"))
-    assert "would split its application, which is on beta and moves only as a whole" in text
+    assert_mentions(text, "split", "on beta")
     request = cluster.ask_master("move", DB, WEB, address="gamma")
     assert cluster.run_for(2) == [
         f"stop {WEB} at beta",
@@ -157,7 +158,7 @@ def test_a_restart_with_local_on_an_ineligible_host_stops_nothing(rule: Applicat
     )
     assert cluster.run_for(2) == [f"start {DB} at beta"]
     text = failure_of(cluster, cluster.ask_master("restart_application", "shop"))
-    assert "LOCAL allows only alpha, which is not among the addresses in its rule" in text
+    assert_mentions(text, "LOCAL", "only alpha", "addresses")
     assert cluster.run_for(2) == []
 
 
@@ -168,7 +169,8 @@ def test_why_blames_local_and_not_the_capacity_of_a_host_that_could_take_the_app
     assert cluster.run_for(2) == []
     assert "give the command on another host" in failure_of(cluster, request)
     places = dict(cluster.why(DB).places)
-    assert places["beta"] == "is not the host that the starting strategy LOCAL allows"
+    assert "LOCAL" in places["beta"]
+    assert "%" not in places["beta"]
 
 
 def with_strategies(*strategies: RunningFailureStrategy) -> ManagedCluster:

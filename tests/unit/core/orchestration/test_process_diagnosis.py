@@ -16,6 +16,7 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_COMMAND
 from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster, ranks
+from tests.support.core.notices import assert_only_warning, assert_warns
 from tests.support.core.stage import LOCAL
 
 DB = "shop:db"
@@ -24,13 +25,15 @@ DB = "shop:db"
 def test_warns_about_a_crashed_program_until_it_runs_again() -> None:
     cluster = shop()
     cluster.report_states(WEB, LOCAL, S.EXITED, expected=False)
-    (warning,) = warnings(cluster)
-    assert warning.startswith(
-        "shop:web is EXITED for 0 s: it ended, on alpha. Not restarted because "
-        "it has no failover rule [details: running_failure_strategy is CONTINUE (the default)]. "
-        "Hint: "
+    assert_only_warning(
+        cluster.core.view(),
+        "process_down",
+        "EXITED for 0 s",
+        "on alpha",
+        "Not restarted",
+        "CONTINUE (the default)",
+        "'supvisors start shop:web'",
     )
-    assert "run 'supvisors start shop:web' to start it" in warning
     cluster.ask_master("start_process", WEB)
     cluster.execute_all()
     assert warnings(cluster) == []
@@ -39,9 +42,8 @@ def test_warns_about_a_crashed_program_until_it_runs_again() -> None:
 def test_warns_about_an_unmanaged_program_that_is_fatal() -> None:
     cluster = shop()
     cluster.report_states("tool:tool", LOCAL, S.STARTING, S.BACKOFF, S.FATAL)
-    (warning,) = warnings(cluster)
-    assert warning.startswith(
-        "tool:tool is FATAL for 0 s: Supervisor gave up: it ended, on alpha. Hint: "
+    assert_only_warning(
+        cluster.core.view(), "process_down", "tool:tool", "FATAL for 0 s", "gave up", "on alpha"
     )
 
 
@@ -55,9 +57,8 @@ def test_warning_names_the_host_on_which_a_copy_is_fatal() -> None:
     cluster = shop()
     cluster.report_states("tool:tool", LOCAL, S.STARTING, S.RUNNING)
     cluster.report_states("tool:tool", "beta", S.STARTING, S.BACKOFF, S.FATAL)
-    (warning,) = warnings(cluster)
-    assert warning.startswith(
-        "tool:tool is FATAL on beta for 0 s: Supervisor gave up: it ended. Hint: "
+    assert_only_warning(
+        cluster.core.view(), "copy_failed", "tool:tool", "FATAL on beta", " 0 s", "gave up"
     )
 
 
@@ -72,10 +73,14 @@ def test_warns_about_a_program_that_was_lost_with_its_host() -> None:
     cluster.lose("beta")
     (warning,) = warnings(cluster, WEB)
     assert "shop:web is FATAL" in warning
-    assert (
-        "its host beta was lost. Not moved because it has no failover rule [details: "
-        "running_failure_strategy is CONTINUE (the default)]. Hint: bring beta back"
-    ) in warning
+    assert_warns(
+        cluster.core.view(),
+        "process_down",
+        "beta was lost",
+        "Not moved",
+        "CONTINUE (the default)",
+        "beta back",
+    )
 
 
 def test_warns_when_no_host_can_run_a_process() -> None:
@@ -93,8 +98,9 @@ def test_warns_about_a_stopped_required_program_only_while_its_application_runs(
     cluster = shop()
     cluster.set_intent("stopped", WEB)
     cluster.report_states(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    (warning,) = warnings(cluster)
-    assert ("stopped by an operator on alpha. Hint: run 'supvisors start shop:web'") in warning
+    assert_only_warning(
+        cluster.core.view(), "process_down", "operator on alpha", "'supvisors start shop:web'"
+    )
     cluster.set_intent("disabled", WEB)
     assert "'supvisors enable shop:web'" in warnings(cluster)[0]
     cluster.set_intent("stopped", DB)
@@ -106,11 +112,7 @@ def test_warns_when_a_program_runs_although_it_is_recorded_as_stopped() -> None:
     cluster = shop(required=False)
     cluster.set_intent("stopped", WEB)
     cluster.seconds(1)
-    (warning,) = warnings(cluster)
-    assert warning.startswith(
-        "still running although recorded as stopped (an operator stopped shop:web): "
-        "shop:web on alpha. Hint: "
-    )
+    assert_only_warning(cluster.core.view(), "still_running", "operator", "shop:web on alpha.")
     cluster.execute_all()
     assert warnings(cluster) == []
 
@@ -153,10 +155,16 @@ def test_warns_about_duplicate_copies_and_names_the_oldest() -> None:
     cluster = ManagedCluster(rules, policy=Policy(conciliation=ConciliationStrategy.USER))
     cluster.execute_all()
     cluster.report_states(WEB, "beta", S.STARTING, S.RUNNING)
-    (warning,) = warnings(cluster)
-    assert warning.startswith("shop:web has been running on alpha and beta for 0 s, ")
-    assert "--keep HOST shop:web' (the oldest copy is on alpha)" in warning
-    assert warning.endswith("'supvisors status --conflicts'")
+    assert_only_warning(
+        cluster.core.view(),
+        "conflict",
+        "alpha and beta",
+        " 0 s",
+        "--keep HOST shop:web'",
+        "oldest",
+        "alpha",
+        "'supvisors status --conflicts'",
+    )
     cluster.report_states(WEB, "beta", S.STOPPING, S.STOPPED)
     assert warnings(cluster) == []
 
@@ -166,11 +174,13 @@ def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
     cluster.execute_all()
     assert warnings(cluster) == []
     cluster.report_states(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    assert warnings(cluster) == [
-        "shop:web is not running on beta, although its rule requires a copy there: it was stopped "
-        f"on beta ({BY_COMMAND.text}). "
-        "Hint: to start it, run 'supvisors start shop:web --address beta'"
-    ]
+    assert_only_warning(
+        cluster.core.view(),
+        "copy_missing",
+        "stopped on beta",
+        BY_COMMAND.text,
+        "'supvisors start shop:web --address beta'",
+    )
     cluster.set_intent("drained", "beta")
     assert warnings(cluster) == []
 

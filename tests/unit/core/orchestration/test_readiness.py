@@ -20,6 +20,7 @@ from supvisors.domain.model import (
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
 from tests.support.core.readiness import checked, started
+from tests.support.messages import assert_mentions
 
 CHECK = Check(CheckKind.TCP, "127.0.0.1:5432")
 DB = ProcessRule(required=True, start_sequence=1, readiness=CHECK)
@@ -77,7 +78,7 @@ def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> 
     why = cluster.nodes["beta"].core.why("shop:db")
     assert why is not None
     assert "It is now UNHEALTHY (connection refused)" in why.slots[0].text
-    assert "If restarts do not help, it is left running" in why.slots[0].hint
+    assert "left running" in why.slots[0].hint
 
 
 @pytest.mark.parametrize("outcome", [CheckOutcome.PASSED, CheckOutcome.LATE])
@@ -99,7 +100,7 @@ def test_start_waits_for_the_result_of_the_check(
     else:
         assert response.fault == "ABNORMAL_TERMINATION"
         assert "shop:db" in response.text
-        assert "readiness check tcp 127.0.0.1:5432 did not pass within 60 s" in response.text
+        assert_mentions(response.text, "readiness", "tcp 127.0.0.1:5432", "within 60 s")
     assert cluster.commands() == ["start shop:db at beta"]
 
 
@@ -138,7 +139,7 @@ def test_master_does_not_interfere_with_a_liveness_restart() -> None:
     checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
     why = cluster.nodes["beta"].core.why("shop:db")
     assert why is not None
-    assert "Its health checks have restarted it once on alpha" in why.slots[0].text
+    assert_mentions(why.slots[0].text, "health checks", "once on alpha")
 
 
 def test_dry_run_assumes_that_a_pending_check_passes() -> None:

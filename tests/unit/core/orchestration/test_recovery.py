@@ -23,6 +23,7 @@ from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.notices import warned
 from tests.support.core.stage import history_codes
+from tests.support.messages import assert_mentions
 
 WEB = "shop:web"
 SERVICE = ProcessRule(
@@ -186,8 +187,9 @@ def test_program_on_a_host_that_new_rules_exclude_keeps_running_with_a_warning()
         FixedRules({WEB: replace(SERVICE, addresses=("gamma",))}, {"shop": ApplicationRule(1)})
     )
     assert cluster.run_for(3) == []
-    (warning,) = map(str, warned(cluster.core.view(), subject=f"process:{WEB}"))
-    assert warning.startswith(f"{WEB} runs on beta, which its rule does not allow")
+    (warning,) = warned(cluster.core.view(), subject=f"process:{WEB}")
+    assert warning.code == "process_misplaced"
+    assert_mentions(warning.title, WEB, "beta")
     cluster.ask_master("restart_process", WEB)
     assert cluster.run_for(3) == [f"stop {WEB} at beta", f"start {WEB} at gamma"]
     assert not warned(cluster.core.view(), subject=f"process:{WEB}")

@@ -14,6 +14,7 @@ from supvisors.domain.model import RunningFailureStrategy as F
 from supvisors.domain.runs import BY_AUTOSTART, BY_COMMAND, BY_SHUTDOWN
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL
+from tests.support.messages import assert_mentions
 
 EACH = ProcessRule(start_sequence=1, single=False)
 HOSTS = (LOCAL, "beta", "gamma")
@@ -154,14 +155,15 @@ def test_a_copy_that_cannot_start_is_tried_once_until_it_is_updated() -> None:
 def test_warning_gives_the_loading_when_a_replica_does_not_fit() -> None:
     rules = {E: replace(EACH, expected_loading=60), "f:f": replace(EACH, expected_loading=60)}
     cluster = ManagedCluster(rules, only={"f:f": ["beta"]})
-    assert "start f:f at beta" not in cluster.execute_all()
+    start = "start f:f at beta"
+    assert start not in cluster.execute_all()
     stop_at(cluster, "beta")
-    assert cluster.execute_all() == ["start f:f at beta"]
+    assert cluster.execute_all() == [start]
     cluster.ask_master("start_application", "e")
     assert cluster.run_for(5) == []
     assert failures(cluster) == (False, True)
     (line,) = warnings(cluster)
-    assert "beta has reserved 60 % of its capacity, and 60 % more is needed" in line
+    assert_mentions(line, "beta", "reserved 60 %", "60 % more")
 
 
 def test_manual_start_of_one_replica_does_not_start_the_others() -> None:

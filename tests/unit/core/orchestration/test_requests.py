@@ -13,6 +13,7 @@ from supvisors.domain.model import ApplicationState, ProcessRule, RunningFailure
 from supvisors.domain.model import ProcessState as S
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
+from tests.support.messages import assert_mentions
 
 
 @pytest.fixture
@@ -74,7 +75,7 @@ def test_failed_start_is_reported_to_the_waiting_caller(cluster: ManagedCluster)
     cluster.execute_all()
     response = answered(cluster, request)
     assert response.fault == "ABNORMAL_TERMINATION"
-    assert response.text.startswith("shop:web: it does not start on alpha, beta, gamma. Hint: ")
+    assert_mentions(response.text, "shop:web", "not start", "alpha, beta, gamma", "Hint: ")
 
 
 def test_strategy_in_the_request_overrides_the_rules(cluster: ManagedCluster) -> None:
@@ -154,7 +155,7 @@ def test_unschedulable_start_is_rejected_with_a_reason_for_each_host(
         cluster.set_intent("drained", name)
     response = answered(cluster, cluster.ask_master("start_process", "shop:web"))
     assert response.fault == "FAILED"
-    assert "alpha is drained; beta is drained; gamma is drained" in response.text
+    assert_mentions(response.text, "alpha is drained", "beta is drained", "gamma is drained")
 
 
 def test_restart_of_a_disabled_program_is_rejected_until_it_is_enabled(

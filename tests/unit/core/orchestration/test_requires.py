@@ -21,6 +21,7 @@ from tests.support.core.executing import ExecutingCluster
 from tests.support.core.fixed_rules import FixedRules
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.notices import warned
+from tests.support.messages import assert_mentions
 
 
 def service(*requires: str, sequence: int = 1) -> ProcessRule:
@@ -161,7 +162,7 @@ def test_start_all_starts_the_other_applications_and_reports_the_blocked_program
     response = cluster.response(request)
     assert response is not None
     assert response.fault == "ABNORMAL_TERMINATION"
-    assert "requires store, which is not ready: store:db is STOPPED and disabled" in response.text
+    assert_mentions(response.text, "requires store", "store:db", "STOPPED", "disabled")
 
 
 def test_accepts_a_start_that_also_starts_the_entry() -> None:

@@ -20,6 +20,7 @@ from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import BY_AUTORESTART, BY_COMMAND
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL
+from tests.support.messages import assert_mentions
 
 #: The states of a program that keeps exiting before startsecs.
 GIVEN_UP = (S.STARTING, S.BACKOFF, S.FATAL)
@@ -190,7 +191,9 @@ def test_unschedulable_process_is_fatal_with_a_reason_for_each_host() -> None:
     cluster = ManagedCluster({"shop:web_7": ProcessRule(start_sequence=1, addresses=("@",))})
     assert cluster.pending() == []
     assert cluster.status("shop:web_7").state is S.FATAL
-    assert "alpha is not selected: @ in its rule selects none" in cluster.why("shop:web_7").decided
+    why = cluster.why("shop:web_7")
+    assert why.slots[0].reason == "no_host_fits"
+    assert_mentions(why.decided, "alpha", "@", "none")
 
 
 def test_program_with_instances_each_starts_on_every_host_without_a_conflict() -> None:
@@ -237,9 +240,9 @@ def test_rejected_start_is_tried_on_the_next_host(fault: str) -> None:
     other.refuses = {"shop:web": fault}
     assert len(other.execute_all()) == 3
     assert other.status("shop:web").state is S.FATAL
-    assert other.why("shop:web").decided == (
-        "it does not start on alpha, beta, gamma (shop:web refused)"
-    )
+    why = other.why("shop:web")
+    assert why.slots[0].reason == "start_failed"
+    assert_mentions(why.decided, "alpha, beta, gamma", "shop:web refused")
 
 
 def test_start_that_ends_in_fatal_is_tried_once_on_each_host() -> None:

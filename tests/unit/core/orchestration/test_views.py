@@ -26,6 +26,7 @@ from tests.support.core.dump import read_dump
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.stage import LOCAL, of
 from tests.support.core.taps import Tap, bodies
+from tests.support.messages import assert_mentions
 
 JOB = "shop:job"
 DB = "shop:db"
@@ -136,10 +137,10 @@ def test_unschedulable_program_is_fatal_until_it_starts() -> None:
     cluster = unschedulable()
     assert cluster.status(DB).state is S.FATAL
     assert "beta is drained" in cluster.why(DB).decided
-    assert cluster.why(WEB).decided == (
-        "it waits for shop:db, which is FATAL. Not started because that program is required"
-    )
-    assert cluster.why(WEB).slots[0].details == "starting_failure_strategy is ABORT (the default)"
+    (slot,) = cluster.why(WEB).slots
+    assert (slot.reason, slot.subject) == ("earlier_program", DB)
+    assert_mentions(cluster.why(WEB).decided, DB, "FATAL", "required")
+    assert slot.details == "starting_failure_strategy is ABORT (the default)"
     cluster.forget()
     cluster.set_intent("auto", "beta")
     cluster.execute_all()

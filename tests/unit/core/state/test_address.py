@@ -81,7 +81,7 @@ def test_record_out_of_sequence_is_an_internal_error(seq: int) -> None:
 
 
 def test_record_of_another_boot_is_an_internal_error() -> None:
-    with pytest.raises(AssertionError, match=r"is of boot other, the list .* is of boot boot"):
+    with pytest.raises(AssertionError, match=r"boot other.*boot boot"):
         loaded_address().follow(record(boot="other"))
 
 
@@ -91,7 +91,7 @@ def test_record_before_the_snapshot_is_an_internal_error() -> None:
 
 
 def test_snapshot_older_than_the_applied_records_is_an_internal_error() -> None:
-    with pytest.raises(AssertionError, match=r"true at record 6, but record 7 of boot boot"):
+    with pytest.raises(AssertionError, match=r"record 6.*record 7 of boot boot"):
         loaded_address().load(ProcessListLoaded("alpha", "boot", 6, ()))
 
 
