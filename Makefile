@@ -81,7 +81,7 @@ test-extra: setup  ## run only the tests that test-all adds to test
 test-supervisor-4.2: $(VENV_4_2)/.ready setup  ## run the tests with real supervisords on Supervisor 4.2.5
 	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.support.runner \
 	  --logs build/test-logs/supervisor-4.2 \
-	  $(or $(ARGS),tests/unit/plugin tests/unit/cli tests/integration \
+	  $(or $(ARGS),tests/unit/plugin tests/unit/cli tests/unit/supervisorctl tests/integration \
 	    --ignore tests/integration/clients --ignore tests/integration/ui)
 
 test-package: $(addprefix test-package-,$(DEBIAN))  ## test the release files and the tutorial on private Debian 12 and 13 hosts (needs root): DEBIAN=trixie

@@ -27,7 +27,7 @@ from bench.goals import Goal, Scorecard
 from bench.table import row
 from supvisors.agent.forked import TIMEOUT_S
 from supvisors.core.protocol.outputs import Output
-from tests.support.core.large import PROCESSES, LargeCluster
+from tests.support.core.large import PROCESSES, CoreWithManyPeers
 
 SIZES = (10, 100, 300, 1000, 3000)
 STEPS = (
@@ -83,7 +83,7 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
         spent_ns[name].append(time.thread_time_ns() - began_ns)
         return outputs
 
-    cluster = LargeCluster(size, probe, is_same=is_same)
+    cluster = CoreWithManyPeers(size, probe, is_same=is_same)
     gc.collect()
     cluster.ticks(9)
     heartbeat_bytes = cluster.heartbeat_bytes
@@ -95,7 +95,8 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
     def probe_orders(name: str, step: Callable[[], list[Output]]) -> list[Output]:
         return probe(name, step) if name == "order" else step()
 
-    LargeCluster(size, probe_orders, is_same=is_same).restart()  # a cluster that has lost no host
+    # This cluster has lost no host.
+    CoreWithManyPeers(size, probe_orders, is_same=is_same).restart()
     medians_us = {step: round(statistics.median(spent_ns[step]) / 1000) for step in STEPS}
     return medians_us | {HEARTBEAT_BYTES: heartbeat_bytes}
 
@@ -127,7 +128,7 @@ def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> 
 def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
     """Return the median for each size. All processes are in one application, the worst case."""
     clusters = [
-        LargeCluster(
+        CoreWithManyPeers(
             size,
             lambda _name, step: step(),
             is_same=True,

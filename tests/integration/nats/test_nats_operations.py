@@ -54,7 +54,7 @@ RULES: Final = f"""<root><application name="shop"><start_sequence>1</start_seque
 
 
 @dataclass(frozen=True)
-class NatsCluster:
+class MeteredNatsCluster:
     hosts: LiveCluster
     nats_servers: NatsServers
     http: dict[str, Caller]
@@ -110,7 +110,7 @@ class NatsCluster:
 
 
 @pytest.fixture(scope="module")
-def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
+def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MeteredNatsCluster]:
     directory = tmp_path_factory.mktemp("nats")
     written = programs({"shop": ["db", "web"], "station": ["radio"]})
     with (
@@ -135,11 +135,11 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
         wait_copies(hosts, "shop:db", [MEMBER])
         for caller in http.values():
             caller.wait_ready()
-        yield NatsCluster(hosts, nats_servers, http)
+        yield MeteredNatsCluster(hosts, nats_servers, http)
 
 
 @pytest.fixture
-def cluster(started: NatsCluster) -> Iterator[NatsCluster]:
+def cluster(started: MeteredNatsCluster) -> Iterator[MeteredNatsCluster]:
     """Give the healthy cluster. Its program must be the same one after the test."""
     wait_replicated(started.nats_servers, CLUSTER_NAME)
     pid = pid_of(started.hosts, "shop:db", MEMBER)
@@ -149,7 +149,7 @@ def cluster(started: NatsCluster) -> Iterator[NatsCluster]:
     assert pid_of(started.hosts, "shop:db", MEMBER) == pid
 
 
-def test_metrics_follow_an_outage_of_the_servers(cluster: NatsCluster) -> None:
+def test_metrics_follow_an_outage_of_the_servers(cluster: MeteredNatsCluster) -> None:
     director = cluster.http[DIRECTOR]
     cluster.wait_replicas(3)
     cluster.wait_metric(MEMBER, "nats_stream_lag_events", 0)
@@ -176,7 +176,7 @@ def test_metrics_follow_an_outage_of_the_servers(cluster: NatsCluster) -> None:
 
 
 @pytest.mark.needs("nats-cli")
-def test_documented_nats_commands_are_permitted(cluster: NatsCluster) -> None:
+def test_documented_nats_commands_are_permitted(cluster: MeteredNatsCluster) -> None:
     lines = [line for block in blocks() for line in block.splitlines() if line.startswith("nats ")]
     assert len(lines) > 5
     for line in lines:
@@ -192,7 +192,7 @@ def test_documented_nats_commands_are_permitted(cluster: NatsCluster) -> None:
 
 @pytest.mark.needs("nats-cli")
 def test_commands_suggested_by_warnings_restore_missing_stream_replicas(
-    cluster: NatsCluster,
+    cluster: MeteredNatsCluster,
 ) -> None:
     def set_replicas(stream: str, count: int) -> None:
         config = request(cluster.nats_servers, Role.OPERATOR, api("INFO", stream))["config"]
@@ -218,7 +218,7 @@ def test_commands_suggested_by_warnings_restore_missing_stream_replicas(
 
 
 @pytest.mark.needs("nats-cli")
-def test_the_documented_commands_replace_a_server(cluster: NatsCluster) -> None:
+def test_the_documented_commands_replace_a_server(cluster: MeteredNatsCluster) -> None:
     nats_servers = cluster.nats_servers
     old_name = start_replacement(nats_servers, 2)
     assert nats_servers.names[2] in cluster.run(documented("server list").splitlines()[-1])
@@ -229,7 +229,7 @@ def test_the_documented_commands_replace_a_server(cluster: NatsCluster) -> None:
 
 
 def test_after_a_replacement_the_cluster_survives_the_loss_of_another_server(
-    cluster: NatsCluster,
+    cluster: MeteredNatsCluster,
 ) -> None:
     nats_servers = cluster.nats_servers
     cluster.hosts.cause_events(MEMBER, observers=[MEMBER])
@@ -255,7 +255,7 @@ def test_after_a_replacement_the_cluster_survives_the_loss_of_another_server(
     assert restored not in cluster.hosts.by_name[DIRECTOR].agent_log()
 
 
-def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: NatsCluster) -> None:
+def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: MeteredNatsCluster) -> None:
     nats_servers = cluster.nats_servers
     nats_servers.kill(1)
     remove_peer(nats_servers, nats_servers.names[1])
@@ -267,7 +267,7 @@ def test_warns_about_a_removed_server_until_a_new_one_starts(cluster: NatsCluste
 
 
 def test_directors_restore_the_assignment_table_after_all_nats_servers_lose_their_disks(
-    cluster: NatsCluster,
+    cluster: MeteredNatsCluster,
 ) -> None:
     nats_servers = cluster.nats_servers
     nats_servers.kill()
@@ -280,7 +280,9 @@ def test_directors_restore_the_assignment_table_after_all_nats_servers_lose_thei
 
 
 @pytest.mark.needs("nats-cli")
-def test_nats_streams_are_recreated_after_the_operator_deletes_them(cluster: NatsCluster) -> None:
+def test_nats_streams_are_recreated_after_the_operator_deletes_them(
+    cluster: MeteredNatsCluster,
+) -> None:
     for command in (
         f"kv del {SUBJECTS.bucket}",
         f"stream rm {SUBJECTS.table_stream}",

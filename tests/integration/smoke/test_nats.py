@@ -44,7 +44,7 @@ MEMBER: Final = MEMBERS[0]
 
 
 @dataclass(frozen=True)
-class NatsCluster:
+class ObservedNatsCluster:
     hosts: LiveCluster
     nats_servers: NatsServers
     observer: Observer
@@ -84,7 +84,7 @@ class NatsCluster:
 
 
 @pytest.fixture(scope="module")
-def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
+def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ObservedNatsCluster]:
     """The cluster, whose hosts were started before the NATS servers."""
     directory = tmp_path_factory.mktemp("nats")
     with servers(directory, started=False) as nats_servers:
@@ -92,7 +92,9 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
         orders = {**dict.fromkeys(NAMES, NAMES), UNLISTED_MEMBER: (*DIRECTORS, UNLISTED_MEMBER)}
         names = (*NAMES, UNLISTED_MEMBER)
         with managed(directory, RULES, options, PROGRAMS, names=names, orders=orders) as hosts:
-            cluster = NatsCluster(hosts, nats_servers, Observer(hosts), NatsProbe(nats_servers))
+            cluster = ObservedNatsCluster(
+                hosts, nats_servers, Observer(hosts), NatsProbe(nats_servers)
+            )
             for name in NAMES:
                 hosts.by_name[name].launch()
             for name in NAMES:
@@ -109,13 +111,13 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NatsCluster]:
 
 
 @pytest.fixture
-def cluster(started: NatsCluster) -> Iterator[NatsCluster]:
+def cluster(started: ObservedNatsCluster) -> Iterator[ObservedNatsCluster]:
     """The shared cluster. Afterwards, check that hosts accepted only their master's commands."""
     yield started
     started.observer.check_commands()
 
 
-def test_hosts_that_boot_before_nats_start_each_program_once(cluster: NatsCluster) -> None:
+def test_hosts_that_boot_before_nats_start_each_program_once(cluster: ObservedNatsCluster) -> None:
     assert [each[:2] for each in cluster.observer.running()] == sorted(
         (f"of_{n}", n) for n in NAMES
     )
@@ -130,7 +132,7 @@ def test_hosts_that_boot_before_nats_start_each_program_once(cluster: NatsCluste
 
 @pytest.mark.parametrize("outage_s", [8, 60] if LONG else [8])
 def test_outage_of_all_nats_servers_starts_and_stops_no_program(
-    cluster: NatsCluster, outage_s: int
+    cluster: ObservedNatsCluster, outage_s: int
 ) -> None:
     master, token = cluster.observer.wait_master()
     with cluster.observer.untouched():
@@ -154,7 +156,7 @@ def test_outage_of_all_nats_servers_starts_and_stops_no_program(
         cluster.wait_stored(name)
 
 
-def test_killing_nats_servers_in_turn_loses_no_host_or_event(cluster: NatsCluster) -> None:
+def test_killing_nats_servers_in_turn_loses_no_host_or_event(cluster: ObservedNatsCluster) -> None:
     begin = now()
     with cluster.observer.untouched():
         for round_number in range(20 if LONG else 2):
@@ -169,7 +171,9 @@ def test_killing_nats_servers_in_turn_loses_no_host_or_event(cluster: NatsCluste
     cluster.wait_stored(MEMBER)
 
 
-def test_command_with_the_lease_token_of_a_former_master_is_rejected(cluster: NatsCluster) -> None:
+def test_command_with_the_lease_token_of_a_former_master_is_rejected(
+    cluster: ObservedNatsCluster,
+) -> None:
     old = cluster.probe.vote_of(cluster.observer.wait_master()[0])
     others = [name for name in NAMES if name != old.address]
     with cluster.observer.untouched():
@@ -191,7 +195,7 @@ def test_command_with_the_lease_token_of_a_former_master_is_rejected(cluster: Na
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("name", DIRECTORS)
 def test_frozen_director_is_replaced_without_moving_programs(
-    cluster: NatsCluster, name: str
+    cluster: ObservedNatsCluster, name: str
 ) -> None:
     director = cluster.hosts.by_name[name]
     others = [each for each in NAMES if each != name]
@@ -209,7 +213,7 @@ def test_frozen_director_is_replaced_without_moving_programs(
     assert [each for each in lost if f" reports {name} as " not in each] == []
 
 
-def test_master_releases_the_lease_when_its_agent_is_stopped(cluster: NatsCluster) -> None:
+def test_master_releases_the_lease_when_its_agent_is_stopped(cluster: ObservedNatsCluster) -> None:
     master, token = cluster.observer.wait_master()
     supervisor = cluster.hosts.by_name[master].rpc().supervisor
     with cluster.observer.untouched():
@@ -225,7 +229,7 @@ def test_master_releases_the_lease_when_its_agent_is_stopped(cluster: NatsCluste
     cluster.wait_stored(master)
 
 
-def test_lease_token_increases_after_the_bucket_is_deleted(cluster: NatsCluster) -> None:
+def test_lease_token_increases_after_the_bucket_is_deleted(cluster: ObservedNatsCluster) -> None:
     master, token = cluster.observer.wait_master()
     before = cluster.observer.lines("master lease released", master)
     with cluster.observer.untouched():
@@ -236,7 +240,9 @@ def test_lease_token_increases_after_the_bucket_is_deleted(cluster: NatsCluster)
 
 
 @pytest.mark.long("live-long")
-def test_full_event_stream_causes_a_warning_and_catches_up_later(cluster: NatsCluster) -> None:
+def test_full_event_stream_causes_a_warning_and_catches_up_later(
+    cluster: ObservedNatsCluster,
+) -> None:
     cluster.hosts.cause_events(MEMBER, observers=NAMES)
     cluster.wait_stored(MEMBER)
     cluster.probe.make_full(True)
@@ -250,14 +256,16 @@ def test_full_event_stream_causes_a_warning_and_catches_up_later(cluster: NatsCl
     wait_for(lambda: not cluster.hosts.warnings_with(MEMBER, delayed), every_s=ROUND_S)
 
 
-def test_member_joins_without_being_in_any_address_list(cluster: NatsCluster) -> None:
+def test_member_joins_without_being_in_any_address_list(cluster: ObservedNatsCluster) -> None:
     with cluster.observer.untouched():
         cluster.hosts.by_name[UNLISTED_MEMBER].launch()
         cluster.hosts.wait_address(UNLISTED_MEMBER, "RUNNING", *NAMES)
         cluster.hosts.cause_events(UNLISTED_MEMBER)
 
 
-def test_program_of_a_dead_member_fails_over_and_its_events_are_kept(cluster: NatsCluster) -> None:
+def test_program_of_a_dead_member_fails_over_and_its_events_are_kept(
+    cluster: ObservedNatsCluster,
+) -> None:
     hosts = cluster.hosts
     observer = cluster.observer
     master, _ = observer.wait_master()

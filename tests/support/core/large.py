@@ -87,7 +87,7 @@ class AllManaged:
         return self._rule
 
 
-class LargeCluster:
+class CoreWithManyPeers:
     """A cluster in OPERATION in which each host runs `PROCESSES` managed programs.
 
     Args:

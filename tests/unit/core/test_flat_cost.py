@@ -18,7 +18,7 @@ import pytest
 from supvisors.core.orchestration.sender import CALLS_MAX
 from supvisors.core.protocol.outputs import Output
 from supvisors.core.reconciler.observe import observe
-from tests.support.core.large import PROCESSES, LargeCluster
+from tests.support.core.large import PROCESSES, CoreWithManyPeers
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +32,7 @@ class Visits:
     def __init__(self, size: int, *, is_same: bool, restarts: bool = False) -> None:
         self._lines = 0
         self.counts: defaultdict[str, list[int]] = defaultdict(list)
-        cluster = LargeCluster(size, self._count, is_same=is_same)
+        cluster = CoreWithManyPeers(size, self._count, is_same=is_same)
         if restarts:
             assert cluster.restart() == 2 * size * PROCESSES // 5
             self.most_orders = cluster.most_orders
@@ -112,8 +112,8 @@ def test_command_costs_about_the_same_with_300_hosts_as_with_50(is_same: bool) -
     assert most_orders < CALLS_MAX + (300 if is_same else 1)
 
 
-def _cluster(size: int, **options: Any) -> LargeCluster:
-    return LargeCluster(size, lambda _name, step: step(), director_count=3, **options)
+def _cluster(size: int, **options: Any) -> CoreWithManyPeers:
+    return CoreWithManyPeers(size, lambda _name, step: step(), director_count=3, **options)
 
 
 def _calls(work: Callable[[], object], result: object) -> int:

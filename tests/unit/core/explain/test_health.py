@@ -45,7 +45,7 @@ from tests.support.core.health import (
     lose,
     report,
 )
-from tests.support.core.large import LargeCluster
+from tests.support.core.large import CoreWithManyPeers
 from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.readiness import checked, started
 from tests.support.core.steps import crash
@@ -295,7 +295,7 @@ def test_application_counts_the_copies_that_run_and_should_run(
 
 
 def test_summary_does_not_diagnose_processes_that_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = LargeCluster(5, lambda _name, step: step())
+    cluster = CoreWithManyPeers(5, lambda _name, step: step())
     monkeypatch.delattr(ProcessDiagnosis, "_running")
     view = cluster.core.brief_view()
     assert (health_fields(view)["cluster_health"], view.processes) == ("Healthy", ())

@@ -26,7 +26,7 @@ from supvisors.domain.model import (
     StartingStrategy,
 )
 from tests.support.core.dump import read_dump
-from tests.support.core.large import PROCESSES, LargeCluster
+from tests.support.core.large import PROCESSES, CoreWithManyPeers
 from tests.support.core.managed import ManagedCluster
 from tests.support.sim.faults import storm
 from tests.support.sim.world import World
@@ -226,7 +226,7 @@ def test_sampling_of_idle_slots_does_not_change_a_prediction(
 
 
 def test_dry_run_of_a_rolling_restart_does_not_evaluate_every_slot_at_each_step() -> None:
-    core = LargeCluster(20, lambda _name, step: step(), is_same=True, director_count=3).core
+    core = CoreWithManyPeers(20, lambda _name, step: step(), is_same=True, director_count=3).core
     rolling = Request("rolling_restart", ("app0:p0",), at_a_time=1)
     with cProfile.Profile() as profile:
         outcome = try_request(core.view(), core.snapshot, rolling)
