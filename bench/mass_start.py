@@ -42,7 +42,7 @@ class _Rules(large.AllManaged):
         return self._of_all
 
 
-class _TimedCluster(large.LargeCluster):
+class _TimedCluster(large.CoreWithManyPeers):
     """A cluster whose programs are the `same` on all hosts, each host's `own`, or `spread`."""
 
     def __init__(self, size: int, programs: str) -> None:
