@@ -31,7 +31,7 @@ POOL = 100
 
 
 class _Rules(large.AllManaged):
-    """The rules of `LargeCluster`, or with `is_spread` those of `<failover>spread</failover>`."""
+    """The rules of the base class, or with `is_spread` those of `<failover>spread</failover>`."""
 
     def __init__(self, single: bool, *, is_spread: bool) -> None:
         super().__init__(single)
