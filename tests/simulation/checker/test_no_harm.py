@@ -100,3 +100,17 @@ def test_service_may_not_wait_for_the_slow_stop_of_an_unrelated_worker(
     history.run(WEB, "alpha", 1.0, 110.0, Ending.CRASHED)
     history.run(WEB, "alpha", restart_s)
     assert history.violations() == ({"availability/down"} if is_late else set())
+
+
+@pytest.mark.parametrize(("worker_host", "is_late"), [("alpha", False), ("beta", True)])
+def test_update_may_wait_only_for_a_slow_stop_on_its_own_host(
+    worker_host: str, is_late: bool
+) -> None:
+    sections = {WORKER: Section("worker", stop_wait_s=600.0)}
+    history = Builder({WEB: rule(), WORKER: rule()}, sections=sections)
+    history.command(Action.STOP, 10.0, WORKER)
+    history.run(WORKER, worker_host, 1.0, 400.0, Ending.STOPPED_BY_AGENT).stopping_s = 10.1
+    history.run(WEB, "alpha", 1.0, 50.0, Ending.UPDATED)
+    history.reinstall("alpha", 400.0, 400.5, Ending.UPDATED)
+    history.run(WEB, "alpha", 401.0)
+    assert ("availability/down" in history.violations()) == is_late

@@ -112,7 +112,13 @@ def _awaits_slow_stop(cluster: HistoryView, causes: Causes, slot: Slot, at_s: fl
             return True
         if slow not in runs:
             continue
-        is_updated = last and last.host == slow.host and {last.ending, slow.ending} <= _UPDATES
+        # Supervisor replaces a group only after all its processes have ended.
+        is_updated = (
+            last is not None
+            and last.host == slow.host
+            and last.ending in _UPDATES
+            and (slow.ending in _UPDATES or slow.stopping_s <= last.stopping_s)
+        )
         is_restarted = any(c.restarts and c.kind is not Kind.PROGRAM_COMMAND for c in found)
         # A colocated application changes its home only after all its processes have ended.
         is_leaving = cluster.is_colocated(slot) and (
