@@ -136,6 +136,7 @@ def _usable_hosts(cluster: HistoryView, slot: Slot, at_s: float) -> list[str]:
     sick = cluster.sick_hosts(slot, at_s)
     hosts = cluster.fitting_hosts(slot, at_s, sick)
     is_local = cluster.starting_strategy(slot) is StartingStrategy.LOCAL  # it never moves
+    is_local |= bool(cluster.local_hosts(slot, at_s))  # nor does a start that is still due
     if is_local or not (sick and cluster.is_colocated(slot)):
         return hosts
     members = cluster.members(slot.application)

@@ -60,7 +60,7 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
             pauses_s.clear()
         if not is_retry or previous.was_stopped_unhealthy:
             continue
-        pauses_s[previous.host] = run.start_s - previous.end_s
+        pauses_s[previous.host] = run.start_s - _pause_start_s(cluster, slot, previous, run)
         if previous.ending is Ending.START_FAILED and run.host not in pauses_s:
             continue  # a whole pass over the hosts is one attempt
         pause_s = max(pauses_s.values())
@@ -75,6 +75,20 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
             detail = f"{run} is restart {attempts}, after a failure at {previous.end_s:.2f} s"
             violation = Violation(Property.CAUSE, kind, run.start_s, detail)
             report.add(violation, partition(cluster, run.start_s, run.host))
+
+
+def _pause_start_s(cluster: HistoryView, slot: Slot, previous: Run, run: Run) -> float:
+    """Return when the back-off before a retry began.
+
+    A colocated application moves as soon as one of its failed programs is due, and takes the others
+    with it.
+    """
+    home = cluster.place(slot, previous.host)
+    if not cluster.is_colocated(slot) or cluster.place(slot, run.host) == home:
+        return previous.end_s
+    lasts = filter(None, (s.last_ended(run.start_s) for s in cluster.members(slot.application)))
+    failed = (each for each in lasts if each.has_failed and cluster.place(slot, each.host) == home)
+    return min((each.end_s for each in failed), default=previous.end_s)
 
 
 def _is_reset(causes: Causes, slot: Slot, run: Run) -> bool:

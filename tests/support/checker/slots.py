@@ -334,7 +334,7 @@ class HistoryView:
         hosts = [host for host in hosts if self.node(host) not in taken]
         if self.is_colocated(slot):
             hosts = self._at_home(slot, at_s, hosts)
-        local = self._local_hosts(slot, at_s)
+        local = self.local_hosts(slot, at_s)
         if local:  # the master uses one of them, and the history does not show which
             return sorted(local) if local.issubset(hosts) else []
         return hosts
@@ -383,7 +383,7 @@ class HistoryView:
         strategy = command.starting or self.starting_strategy(slot)
         return command.action in _STARTS and strategy is StartingStrategy.LOCAL
 
-    def _local_hosts(self, slot: Slot, at_s: float) -> set[str]:
+    def local_hosts(self, slot: Slot, at_s: float) -> set[str]:
         """Return the hosts to which the strategy LOCAL may restrict the next start of a slot."""
         if not slot.rule.single:
             return set()
