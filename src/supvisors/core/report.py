@@ -278,8 +278,9 @@ class SelfReport:
             lost = tuple(losses[name] for name in sorted(losses))
             return lost, self._losses.last_known_states(silent), None
         # Only the master's loss records are valid. A follower sends just those that it has reported
-        # to the master, in case the master missed them.
-        is_follower = is_ours and not self._leadership.leads
+        # to the master, in case the master missed them. Without a master it sends all, because the
+        # requester may be elected, and then declares the losses before it can ask for reports.
+        is_follower = is_ours and self._leadership.master not in (None, self._local)
         known = self._losses.reported_to_master if is_follower else self._addresses.set_of(losses)
         page_lost = (known - AddressSet.parse(had.lost)).first(PAGE_HOSTS)
         page_silent = (silent - AddressSet.parse(had.silent)).first(PAGE_HOSTS)
