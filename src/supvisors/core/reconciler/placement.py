@@ -206,7 +206,8 @@ def place(
         # Such a host would not restart the program for ten minutes.
         fitting = [name for name in names if fits(name) and name not in left] or fitting
     chosen = best_host(cluster, strategy_of(cluster, application, cause), fitting)
-    if chosen is None and cause.kind is CauseKind.AUTORESTART and cause.address in names:
+    is_in_place = run is not None and run.address == cause.address and cause.address in names
+    if chosen is None and cause.kind is CauseKind.AUTORESTART and is_in_place:
         # Supervisor's own restart would ignore the loading and the home too.
         found = obstacle(cluster, slot, cause.address, failed_hosts)
         is_ignored = found is Obstacle.OVERLOADED or found is Obstacle.NOT_HOME
