@@ -1,6 +1,7 @@
 """Measures what a client sees while each system keeps one service running on three hosts.
 
     make bench-failover                       outages and idle cost, ten minutes
+    make bench-failover ARGS=hangs            hangs with equal health checks, four minutes
     make bench-failover ARGS=busy             false failovers beside 16 busy loops, six minutes
     make bench-failover ARGS="loss starts"    the same with 1% packet loss, and with repeated
                                               starts of 200 processes, six minutes
@@ -49,6 +50,10 @@ PARTS: dict[str, Plan] = {
         "supvisors-ip": (*POWER_CUTS, "shutdown"),
         "keepalived-ip": ("cold", "idle", "power_follower", "shutdown"),
         "keepalived-ip-fast": ("power_follower", "shutdown"),
+    },
+    "hangs": {
+        name: ("hang",) * 5
+        for name in ("supvisors-default", "supvisors-equal", "pacemaker-equal", "nomad-equal")
     },
     "busy": {f"{name}-busy": ("busy",) for name in FAST + FAST_PEERS},
     "loss": {f"{name}-loss": ("loss",) for name in FAST + FAST_PEERS},

@@ -12,7 +12,8 @@ class System(ABC):
 
     Attributes:
         variants: any of `fast` (tuned), `fenced` (a disconnected host stops its copy), `ip` (with a
-            floating address) and `starts` (with 200 more processes).
+            floating address), `starts` (with 200 more processes) and `equal` (restarts at once
+            after one failed check, as Pacemaker always does).
     """
 
     def __init__(self, lab: Lab, variants: list[str]) -> None:
@@ -22,8 +23,10 @@ class System(ABC):
         self.variants = variants
         # The peers have no default times for a health check, so they get those of Supvisors.
         self.check_period_s, self.check_timeout_s, self.check_failures = (
-            (1, 1, 1) if "fast" in variants else (10, 5, 3)
+            (1, 1, 1) if "fast" in variants else (5, 5, 3)
         )
+        if "equal" in variants:
+            self.check_failures = 1
 
     def only(self, variant: str, *lines: str) -> str:
         """Return lines of configuration if the cluster has the variant."""

@@ -77,6 +77,7 @@ plugin "raw_exec" {{
 job "web" {{
   group "web" {{
     {self.only("fast", "restart {", 'delay = "0s"', "attempts = 100", "}")}
+    {self.only("equal", "restart {", 'delay = "0s"', "attempts = 100", "}")}
     network {{
       port "http" {{ static = {PORT} }}
     }}

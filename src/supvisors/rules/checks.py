@@ -50,7 +50,7 @@ CHECK_ELEMENTS: Final = {
     "liveness": _Syntax(
         (*_PROBES, CheckKind.WATCHDOG),
         ("period", "timeout", "failures", "within"),
-        {"period_s": 10, "within_s": 0},
+        {"period_s": 5, "within_s": 0},
     ),
 }
 #: The field of `Check` that each numeric attribute sets.

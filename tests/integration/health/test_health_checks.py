@@ -68,6 +68,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         "dependent": (f"{LIVENESS}<requires>:db</requires>", SLEEP),
         "bystander": (LIVENESS, SLEEP),
         "hang": (hostile.format("hang"), SLEEP),
+        "stuck": ('<liveness exec="stuck" period="3" timeout="3" within="1"/>', SLEEP),
         "flood": (hostile.format("flood"), SLEEP),
         "fork": (hostile.format("fork"), SLEEP),
         "broken": ('<liveness exec="broken" period="1" failures="1"/>', SLEEP),
@@ -99,6 +100,14 @@ def test_tcp_gates_readiness_and_an_http_error_restarts_the_process(shop: Shop) 
     shop.wait_restarted("web", pid, "liveness http")
     shop.wait("web", "WAITING", "connection refused")
     shop.stop("web")
+
+
+def test_duration_of_a_failed_attempt_is_part_of_the_period(shop: Shop) -> None:
+    shop.start("stuck")
+    shop.wait_tries("stuck", 2)
+    shop.stop("stuck")
+    first_s, second_s = (float(line.split()[0]) for line in shop.tries("stuck")[:2])
+    assert second_s - first_s < 5.5
 
 
 def test_the_path_query_and_headers_of_a_request_are_not_published(shop: Shop) -> None:

@@ -56,6 +56,8 @@ COMMANDS: Final = """
 command = %(here)s/switch
 [supvisors_check:hang]
 command = sh -c 'echo $$ >> %(here)s/hostile.pids; exec sleep 1000'
+[supvisors_check:stuck]
+command = sh -c 'cat /proc/uptime >> %(here)s/stuck.tries; exec sleep 1000'
 [supvisors_check:flood]
 command = yes secret
 [supvisors_check:fork]

@@ -36,7 +36,7 @@ def test_readiness_sets_a_check(attributes: str, expected: Check) -> None:
     [
         (
             'exec="ping" failures="100"',
-            Check(CheckKind.EXEC, "ping", period_s=10, within_s=0, failures=100),
+            Check(CheckKind.EXEC, "ping", period_s=5, within_s=0, failures=100),
         ),
         ('watchdog="30" within="9"', Check(CheckKind.WATCHDOG, period_s=30, within_s=9)),
     ],

@@ -265,7 +265,7 @@ class Monitor:
             self._readiness_failure = failure, hint
             self._readiness_tried_s = began_s
             await self._report_not_ready(check)
-            await asyncio.sleep(check.period_s)
+            await asyncio.sleep(began_s + check.period_s - now_s())
 
     async def _enforce_deadline(self) -> None:
         check = self.rule.readiness
@@ -317,6 +317,7 @@ class Monitor:
                 self._counts.skip("liveness")
                 continue
             if failure:
+                delay_s -= now_s() - began_s
                 await self._refresh_notifications()
             self._has_been_live |= not failure
             if failure and began_s < self._allowance_end_s(check):
