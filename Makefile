@@ -146,7 +146,7 @@ chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECOND
 	@sh $(SETUP) net
 	$(BIN)/python -m tests.stress.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
 
-model:  ## model-check the replication of the assignment table (needs spin and a C compiler)
+model:  ## model-check the replication of the table and the self-fencing permits (needs spin and a C compiler)
 	@sh tests/simulation/model/check.sh
 
 ##@ Benchmarks, releases and maintenance:
@@ -185,7 +185,7 @@ lint-workflows:  ## check the GitHub Actions workflows; uses actionlint from the
 	$(or $(shell command -v actionlint),go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12)
 
 MAIN_TOOLS := python cpp java ui top
-EXTRA_TOOLS := sanitizers go http net nats redis supervisor notify package
+EXTRA_TOOLS := sanitizers go http net nats redis postgresql supervisor notify package
 
 setup:  ## install the tools of test-all, as far as your permissions allow
 	@$(MAKE) --no-print-directory --jobs=4 $(addprefix setup-,$(MAIN_TOOLS) $(EXTRA_TOOLS))

@@ -16,6 +16,7 @@
 #   setup.sh notify  systemd-notify, for the tests of health checks
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
 #   setup.sh redis Debian's Redis server, to test readiness checks with a real database
+#   setup.sh postgresql  Debian's PostgreSQL server, to test self-fencing
 #   setup.sh failover  Pacemaker, keepalived and Nomad (needs micromamba), for `make bench-failover`
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
@@ -292,6 +293,10 @@ redis)
     unpack redis usr/bin/redis-server redis-server redis-tools libatomic1 libjemalloc2 liblzf1 ||
         say "could not download the Debian packages of Redis"
     ;;
+postgresql)
+    ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || debian_without_services postgresql ||
+        say "PostgreSQL is missing; as root, run 'apt-get install postgresql'"
+    ;;
 failover)
     packages=$(missing pacemaker pacemaker-cli-utils corosync crmsh resource-agents keepalived \
         iproute2 nftables curl python3)
@@ -304,5 +309,5 @@ failover)
     ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | top | notify | nats | redis | failover | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | sanitizers | java | net | http | ui | firefox | package | top | notify | nats | redis | postgresql | failover | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

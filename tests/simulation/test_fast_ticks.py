@@ -16,9 +16,14 @@ def test_failover_after_a_power_cut(host: str) -> None:
     assert world.history.runs[1].start_s < fault.at_s + 1.75
 
 
-def test_lowest_self_fence_outlasts_an_agent_restart_and_a_change_of_master() -> None:
+def test_lowest_self_fence_outlasts_a_change_of_master() -> None:
+    fault = Fault(10.0, "lose power", ("alpha",), 4.0)
+    assert endings(cluster(MESH, "beta", fault, is_fast=True, self_fence_s=2)) == [("beta", None)]
+
+
+def test_self_fence_of_4_s_outlasts_an_agent_restart_and_a_change_of_master() -> None:
     faults = Fault(10.0, "lose power", ("alpha",), 4.0), Fault(20.0, "restart agent", ("beta",), 2)
-    assert endings(cluster(MESH, "beta", *faults, is_fast=True)) == [("beta", None)]
+    assert endings(cluster(MESH, "beta", *faults, is_fast=True, self_fence_s=4)) == [("beta", None)]
 
 
 def test_host_that_is_the_last_to_reconnect_after_a_network_outage_is_not_lost() -> None:

@@ -13,7 +13,7 @@ from supvisors.domain.model import Topology
 from tests.support.checker.history import Ending, Run
 from tests.support.sim.faults import NAMES, Fault
 from tests.support.sim.runs import run_world
-from tests.support.sim.self_fence import MESH, NATS, STAR, cluster, endings
+from tests.support.sim.self_fence import AUTO_S, MESH, NATS, SELF_FENCE_S, STAR, cluster, endings
 from tests.support.sim.world import World
 
 pytestmark = pytest.mark.also_in("soak")
@@ -54,6 +54,32 @@ def test_program_is_fenced_before_it_moves(topology: Topology, host: str, kind: 
 def test_program_survives_a_change_of_master(topology: Topology, host: str) -> None:
     world = cluster(topology, host, Fault(30.0, "lose power", ("alpha",), 40.0))
     assert endings(world) == [(host, None)]
+
+
+@pytest.mark.parametrize(
+    ("topology", "host"), [(MESH, "gamma"), (MESH, "alpha"), (STAR, "alpha"), (NATS, "delta")]
+)
+def test_failover_counts_from_the_last_contact_and_ignores_stopwaitsecs(
+    topology: Topology, host: str
+) -> None:
+    world = cluster(topology, host, Fault(30.5, "lose power", (host,), 30.0))
+    assert len(endings(world)) == 2
+    assert world.history.runs[1].start_s < 30.5 + SELF_FENCE_S[topology] * 4 / 3 + 0.2
+
+
+@pytest.mark.parametrize("topology", [MESH, *(pytest.param(t, marks=LONG) for t in (STAR, NATS))])
+@pytest.mark.parametrize("host", ["alpha", "gamma"])
+def test_auto_survives_a_killed_agent_and_a_short_outage(topology: Topology, host: str) -> None:
+    faults = Fault(20.0, "cut off", (host,), 3.0), Fault(40.0, "kill agent", (host,), 3.0)
+    assert endings(cluster(topology, host, *faults, self_fence_s=AUTO_S[topology])) == [
+        (host, None)
+    ]
+
+
+def test_new_master_waits_for_the_permits_that_only_another_voter_has_confirmed() -> None:
+    """Beta's own last confirmation is ten seconds older than alpha's last permit."""
+    faults = Fault(20.0, "cut", ("alpha", "beta"), 50.0), Fault(30.0, "cut off", ("alpha",), 40.0)
+    assert endings(cluster(MESH, "alpha", *faults, self_fence_s=10))[0] == ("alpha", Ending.FENCED)
 
 
 @LONG

@@ -88,6 +88,7 @@ from supvisors.storage.record_file import ALARMS
 from supvisors.storage.roster_file import with_directors, with_roster
 from supvisors.storage.saved_records import SavedRecords
 from supvisors.storage.table_file import TableWriter
+from supvisors.supervision.fence_guard import renew_guards
 
 if TYPE_CHECKING:
     from supvisors.agent.checks.service import HealthChecks
@@ -204,6 +205,7 @@ class Agent:
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
             HostMaintenance(hello).perform,
             lambda host_count: check_director(config.settings, host_count, log),
+            partial(renew_guards, os.path.dirname(hello.pid_table_path), hello.boot),
             log,
         )
         self._join_service = JoinService(

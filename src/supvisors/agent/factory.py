@@ -175,7 +175,7 @@ async def _build(
     core = Core(
         [entry.name for entry in roster],
         name,
-        _core_options(settings),
+        _core_options(settings, hello),
         incarnation=incarnation,
         digests=dataclasses.replace(_digests(settings), rules=file_rules.digest),
         rules=file_rules,
@@ -245,7 +245,7 @@ def _start_receive_guard(config: CurrentConfig) -> ReceiveGuard:
     return guard
 
 
-def _core_options(settings: Settings) -> CoreOptions:
+def _core_options(settings: Settings, hello: HelloFrame) -> CoreOptions:
     return CoreOptions(
         PeerLimits(
             settings.tick_period_s,
@@ -263,6 +263,7 @@ def _core_options(settings: Settings) -> CoreOptions:
         consoles=settings.consoles,
         labels=settings.labels,
         core=settings.core,
+        lacks_guard=not hello.has_fence_guard,
         digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
     )
 

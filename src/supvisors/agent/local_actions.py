@@ -42,6 +42,7 @@ class LocalActions:
             action to supervisord.
         check_director: checks that this host could be a director of the given number of hosts, and
             returns its public key; raises `StartupError` if it could not.
+        renew_guards: passes a renewal of the permit to the fence guards.
     """
 
     def __init__(
@@ -53,9 +54,11 @@ class LocalActions:
             [str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]
         ],
         check_director: Callable[[int], Awaitable[str]],
+        renew_guards: Callable[[float], None],
         log: Log,
     ) -> None:
         self._log = log
+        self._renew_guards = renew_guards
         self._check_director = check_director
         self._measure = measure
         self._maintenance = maintenance
@@ -66,6 +69,7 @@ class LocalActions:
     def replace_supervisord(self, replacement: Supervisord) -> None:
         """Send all further actions to `replacement`, because supervisord has died."""
         self._supervisord = replacement
+        self._renew_guards = lambda _since_s: None  # its self-fenced programs must end
 
     def perform(self, call: RunLocal) -> None:
         """Start a local action, such as a start or stop, and report its result to the core."""
@@ -77,6 +81,8 @@ class LocalActions:
         if call.action in ("statistics", "check_director", "log_level"):
             self._handle_input(await self._perform_in_agent(call))
             return
+        if call.action == "renew":
+            self._renew_guards(float(call.argument))
         arguments = _arguments(call)
 
         def do(name: str, **more: object) -> Awaitable[DoneFrame]:

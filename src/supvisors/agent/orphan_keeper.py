@@ -187,7 +187,7 @@ class OrphanKeeper:
     def _fence(self) -> None:
         """Stop the programs that must not run without contact to the master (self-fencing).
 
-        They are stopped at once, because nothing could stop them later if this agent died too.
+        They are stopped at once, because their permit is no longer renewed.
         """
         for name in self._runs.permit.take_fenced():
             entry = self._orphans[name]

@@ -21,6 +21,7 @@ from supvisors.domain.runs import GroupRule
 from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
 from supvisors.rules.changes import changes
 from supvisors.rules.lint import unmatched_programs
+from supvisors.rules.self_fence import auto_s
 from supvisors.rules.table import BYTES_MAX
 from supvisors.rules.validation import validate_rules
 
@@ -102,7 +103,8 @@ class RulesSource:
     def parse(self, record: RulesRecord) -> ClusterRules | None:
         """Parse the rules file that is stored in `record`; return None if it is invalid."""
         if record.data != self._parsed[0].data:
-            self._parsed = record, _parse_or_none({record.file: text_of(record)}, None, None)
+            rules = _parse_or_none({record.file: text_of(record)}, None, None)
+            self._parsed = record, rules and replace(rules, auto_fence_s=auto_s(self._settings()))
         return self._parsed[1]
 
     def rules_for_core(self, record: RulesRecord) -> RuleBook | None:

@@ -85,6 +85,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
         conf: the path of supervisord's main configuration file.
         plugin, supervisor, python: the versions that supervisord is running.
         classic: the facts on which the options of classic Supvisors depend.
+        has_fence_guard: it starts self-fenced programs under a guard, unlike version 2.0.
     """
 
     v: int
@@ -102,6 +103,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     supervisor: str = ""
     python: str = ""
     classic: ClassicContext = NO_CONTEXT
+    has_fence_guard: bool = False
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):

@@ -184,6 +184,8 @@ REPORTS_MAX: Final = 2 * PROGRAMS_MAX
 COMMAND_TIMEOUT_S: Final = 5
 #: The longest `self_fence`.
 SELF_FENCE_MAX_S: Final = 3600
+#: The master waits for this multiple of `self_fence`, because clocks drift and a kill takes time.
+FENCE_MARGIN: Final = 4 / 3
 #: A service leaves a host after this many consecutive failures there.
 HOST_FAILURES_MAX: Final = 3
 #: A failure does not count as consecutive if the program had worked for this long.

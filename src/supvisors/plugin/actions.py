@@ -144,7 +144,7 @@ class SupervisorActions:
                 self._rpc.stopProcess(namespec, False)
 
     def _renew(self, since_s: float, until_ns: int) -> None:
-        self._tracker.permit.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
+        self._runs.fence_guards.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)
 
     def _cancel(self, namespec: str, run: Any) -> None:
         self._tracker.cancel(namespec, command_from_json(run))

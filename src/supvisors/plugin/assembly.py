@@ -242,6 +242,7 @@ class Assembly:
             "roll": self._pid_table.path,
             "instance": own_instance(supervisor_options).to_json(),
             "conf": os.path.abspath(conf) if isinstance(conf, str) else "",
+            "has_fence_guard": True,
             "plugin": __version__,
             "supervisor": VERSION,
             "python": platform.python_version(),

@@ -117,15 +117,8 @@ class NotifySocket(ReadDispatcher):
         self._sock = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         self._socket_map = socket_map
         try:
-            path = os.path.join(directory, NOTIFY_PREFIX + secrets.token_hex(8))
-            umask = os.umask(0o177)
-            try:
-                self._sock.bind(path)
-            finally:
-                os.umask(umask)
-            self._path = path
-            if uid not in (None, os.geteuid()):
-                os.chown(path, uid, -1, follow_symlinks=False)
+            self._path = os.path.join(directory, NOTIFY_PREFIX + secrets.token_hex(8))
+            bind_for_user(self._sock, self._path, uid)
         except OSError:
             self.close()
             raise
@@ -187,3 +180,14 @@ class NotifySocket(ReadDispatcher):
 
     def handle_error(self) -> None:
         self._guard.report("NotifySocket")
+
+
+def bind_for_user(sock: socket.socket, path: str, uid: int | None) -> None:
+    """Bind a socket that only one user can reach; raise OSError if that fails."""
+    umask = os.umask(0o177)
+    try:
+        sock.bind(path)
+    finally:
+        os.umask(umask)
+    if uid not in (None, os.geteuid()):
+        os.chown(path, uid, -1, follow_symlinks=False)

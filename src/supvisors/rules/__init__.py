@@ -16,6 +16,7 @@ from supvisors.config import ConfigError, ConfigProblem, Settings, Where
 from supvisors.rules.cluster_rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, in_file_order
 from supvisors.rules.lint import lint_rules
+from supvisors.rules.self_fence import auto_s
 from supvisors.rules.table import BYTES_MAX
 
 __all__ = [
@@ -100,7 +101,8 @@ def parse_files(
     Args:
         files: the content of each file, by the name to show in messages.
         addresses: the valid host names, or None to accept any name.
-        settings: supplies the other names that `supvisors_list` gives the hosts.
+        settings: supplies the other names that `supvisors_list` gives the hosts, and the
+            timeouts for the `self_fence` `auto`.
         more_errors: if the files have errors, it examines their valid part, so that the caller's
             own errors are reported in the same run.
 
@@ -133,6 +135,8 @@ def parse_files(
     if diagnostics.problems:
         problems = (*diagnostics.problems, *more_errors(rules))
         raise ConfigError(in_file_order(problems), tuple(diagnostics.warnings))
+    if settings is not None:
+        rules = replace(rules, auto_fence_s=auto_s(settings))
     return replace(rules, text=combined.text), tuple(diagnostics.warnings)
 
 

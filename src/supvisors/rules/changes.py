@@ -10,6 +10,7 @@ from supvisors.domain.model import ApplicationRule, ExtraArgs, Failover, Process
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
 from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
+from supvisors.rules.self_fence import AUTO
 from supvisors.rules.table import size_text
 
 _Rule = ApplicationRule | ProcessRule
@@ -63,6 +64,8 @@ def _change(label: str, before: _Rule | None, after: _Rule) -> Iterator[str]:
 
 def _elements(rule: _Rule) -> dict[str, str]:
     elements = {field.name: _text(getattr(rule, field.name)) for field in dataclasses.fields(rule)}
+    if rule.self_fence == AUTO:
+        elements["self_fence"] = "auto"
     if rule.restart_limit is None:
         elements["restart_limit"] = "none"
     if isinstance(rule, ProcessRule):

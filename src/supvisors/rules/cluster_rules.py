@@ -25,6 +25,7 @@ from supvisors.domain.model import (
 from supvisors.domain.patterns import OWN_GROUPS, Matcher, compile_pattern
 from supvisors.domain.runs import GroupRule
 from supvisors.rules.addresses import is_name
+from supvisors.rules.self_fence import AUTO, DEFAULT_AUTO_S
 
 HEX_DIGITS: Final = 12
 _NO_APPLICATION_RULE: Final = ApplicationRule()
@@ -100,12 +101,14 @@ class ClusterRules:
         applications: the `<application>` elements that have a name, by that name.
         patterns: the `<application>` elements that have a pattern, by that pattern.
         text: one rules file that gives these rules on any host; see `rule_set.py`.
+        auto_fence_s: what `application` and `process` return for the `self_fence` `auto`.
     """
 
     file: str = ""
     applications: Mapping[str, ManagedApplication] = field(default_factory=dict)
     patterns: Mapping[str, ManagedApplication] = field(default_factory=dict)
     text: bytes = field(default=b"", repr=False, compare=False)
+    auto_fence_s: int = DEFAULT_AUTO_S
 
     @property
     def declared(self) -> tuple[ManagedApplication, ...]:
@@ -127,7 +130,10 @@ class ClusterRules:
 
     def application(self, name: str) -> ApplicationRule:
         managed = self.application_of(name)
-        return _NO_APPLICATION_RULE if managed is None else managed.rule
+        rule = _NO_APPLICATION_RULE if managed is None else managed.rule
+        if rule.self_fence == AUTO:
+            return dataclasses.replace(rule, self_fence=self.auto_fence_s)
+        return rule
 
     def process(self, application: str, name: str) -> ProcessRule:
         managed = self.application_of(application)
@@ -135,6 +141,8 @@ class ClusterRules:
             return _NO_PROCESS_RULE
         program = managed.program_of(name)
         rule = managed.default_process_rule if program is None else program.rule
+        if rule.self_fence == AUTO:
+            rule = dataclasses.replace(rule, self_fence=self.auto_fence_s)
         if rule.has_failover and self._entries:
             namespec = f"{application}:{name}"
             has_dependents = f":{name}" in managed.entries or namespec in managed.entries

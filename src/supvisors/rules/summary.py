@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
 from supvisors.domain.model import ApplicationRule, ProcessRule
-from supvisors.domain.runs import ProgramKind
+from supvisors.domain.runs import FENCE_MARGIN, ProgramKind
 
 #: A sentence names at most this many programs.
 NAMES_MAX: Final = 6
@@ -20,21 +20,30 @@ class _Rules(Protocol):
 
 
 def describe_moves(rules: _Rules, kinds: Mapping[str, ProgramKind]) -> list[str]:
-    """Return a few sentences for each application with `failover` among these processes.
+    """Return a few sentences for each application with `failover` or `self_fence`.
 
     Args:
         kinds: the kind of each process, by namespec.
     """
     groups: dict[str, dict[str, ProcessRule]] = {}
     one_shots: dict[str, list[str]] = defaultdict(list)
+    fenced: dict[str, list[int]] = defaultdict(list)
     for namespec, kind in sorted(kinds.items()):
         group, _, name = namespec.partition(":")
+        if self_fence_s := rules.process(group, name).self_fence:
+            fenced[group].append(self_fence_s)
         if rules.application(group).failover:
             rule = rules.process(group, name).for_kind(kind)
             groups.setdefault(group, {})[name] = rule
             if rule.keeps_running and rule.is_one_shot(kind):
                 one_shots[group].append(name)
-    return [_describe(n, rules.application(n), each, one_shots[n]) for n, each in groups.items()]
+    moves = [_describe(n, rules.application(n), each, one_shots[n]) for n, each in groups.items()]
+    return moves + [
+        f"A host stops the self-fenced programs of {group} after {min(times_s)} s without contact "
+        f"to the master. If it fails, they can start elsewhere after about "
+        f"{max(times_s) * FENCE_MARGIN:.0f} s."
+        for group, times_s in fenced.items()
+    ]
 
 
 def _describe(

@@ -24,6 +24,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.patterns import PatternError, compile_pattern
 from supvisors.domain.runs import SELF_FENCE_MAX_S
+from supvisors.rules.self_fence import AUTO
 
 #: Maximum size of a rules file, far more than any cluster needs.
 BYTES_MAX: Final = 1024 * 1024
@@ -150,7 +151,12 @@ def _read_formula(text: str) -> str:
 SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
 _PERCENT = integer(0, PERCENT_MAX, 25)
 _RESTART_LIMIT = integer(0, RESTART_LIMIT_MAX, 5)
-_SELF_FENCE = integer(0, SELF_FENCE_MAX_S, 30)
+_SECONDS = integer(0, SELF_FENCE_MAX_S, 30)
+_SELF_FENCE = OptionKind(
+    lambda text: AUTO if text == "auto" else _SECONDS.read(text),
+    f"auto or {_SECONDS.allowed}",
+    "auto",
+)
 #: The other spellings of a boolean, which classic Supvisors accepts.
 BOOLEAN_DIGITS: Final = {"1": "true", "0": "false"}
 _BOOLEAN = _one_of({"true": True, "false": False}, "true", BOOLEAN_DIGITS)

@@ -6,9 +6,7 @@ does not, because an agent that refused to start would stop the failover of all 
 
 from __future__ import annotations
 
-import math
 from collections.abc import Collection, Iterator, Mapping
-from typing import Final
 
 from supvisors.config import Settings
 from supvisors.config.settings import default_quorum
@@ -16,11 +14,7 @@ from supvisors.domain.model import Topology
 from supvisors.rules.cluster_rules import ClusterRules
 from supvisors.rules.dependencies import locate_entry
 from supvisors.rules.diagnostics import Diagnostics, join, name_hint
-
-#: From the detection of a master's failure to the first renewal by its successor.
-ELECTION_TICKS: Final = 3
-#: How long the lease of a failed master blocks its successor in NATS mode.
-MASTER_LEASE_S: Final = 10
+from supvisors.rules.self_fence import AUTO, shortest_s
 
 
 def validate_rules(
@@ -49,17 +43,14 @@ def _check_self_fence(
 ) -> None:
     """Report a timeout that an election could exceed, and a quorum that allows two masters."""
     elements = list(_self_fence_elements(rules))
-    detection_s = settings.tick_period_s * settings.inactivity_ticks
-    if settings.topology is Topology.NATS:
-        detection_s = max(detection_s, MASTER_LEASE_S)
-    min_s = math.ceil(2 * (detection_s + ELECTION_TICKS * settings.tick_period_s))
+    min_s = shortest_s(settings)
     for line, path, seconds in elements:
-        if seconds < min_s:
+        if seconds != AUTO and seconds < min_s:
             problem = (
-                f"the time is shorter than two changes of master, which take {min_s} s with these "
+                f"the time is shorter than a change of master, which takes {min_s} s with these "
                 "options, so an election could stop the program"
             )
-            fix = f"Use at least {min_s}, or lower tick_period or inactivity_ticks"
+            fix = f"Use auto or at least {min_s}, or lower tick_period or inactivity_ticks"
             found.add_error(line, path, problem, fix, str(seconds))
     count = len(settings.voters) or host_count
     quorum = default_quorum(count) if settings.quorum_follows else settings.quorum
@@ -71,7 +62,7 @@ def _check_self_fence(
             "can have a master"
         )
         fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
-        found.add_error(line, path, problem, fix, str(seconds))
+        found.add_error(line, path, problem, fix, "auto" if seconds == AUTO else str(seconds))
 
 
 def _self_fence_elements(rules: ClusterRules) -> Iterator[tuple[int, str, int]]:

@@ -1,12 +1,13 @@
 """A program with `self_fence` never runs twice on real hosts.
 
 The programs record this themselves: each holds a file lock, and notes if it was already taken.
-They ignore the stop signal, so that every stop takes the whole of `stopwaitsecs`.
+They ignore the stop signal, and `stopwaitsecs` is long, so that only their guard ends them.
 """
 
 from __future__ import annotations
 
 import os
+import resource
 import signal
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -25,7 +26,7 @@ pytestmark = [pytest.mark.also_in("live-long"), pytest.mark.also_in("soak")]
 
 DB: Final = "shop:db"
 #: The shortest time that `supvisors check` accepts with the options of the scenarios.
-SELF_FENCE_S: Final = 12
+SELF_FENCE_S: Final = 5
 CLUSTER_COUNT: Final = 5
 FAULTS: Final = ("partition", "stopped agent", "partition", "brief partition", "frozen agent")
 PARTITIONS_PER_CLUSTER: Final = 20
@@ -33,7 +34,7 @@ PARTITIONS_PER_CLUSTER: Final = 20
 
 def start(scenario: Scenario, addresses: str, self_fence_s: int, *, namespaces: bool) -> str:
     """Start a cluster, and return the host of its program."""
-    program = Program(DB, addresses, autorestart=True, self_fence_s=self_fence_s, stop_wait_s=2)
+    program = Program(DB, addresses, autorestart=True, self_fence_s=self_fence_s)
     scenario.hold(DB)
     scenario.start(program, namespaces=namespaces)
     return scenario.wait_running(DB)
@@ -76,6 +77,58 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
     assert host in [run.host for run in scenario.recorded("stopping", DB)]
     assert scenario.recorded("duplicate", DB) == []
     scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
+
+
+def test_program_is_fenced_while_both_daemons_are_frozen_or_dead(scenario: Scenario) -> None:
+    host = start(scenario, "gamma,beta,alpha", 6, namespaces=False)
+    agent = scenario.supervisor(host).getProcessInfo("supvisors")["pid"]
+    daemons = scenario.supervisor(host).getPID(), agent
+    for pid in daemons:
+        os.kill(pid, signal.SIGSTOP)
+    wait_replaced(scenario, host)
+    for pid in daemons:
+        os.kill(pid, signal.SIGCONT)
+    scenario.wait_master()
+    assert scenario.supervisor(host).getProcessInfo(DB)["statename"] == "STOPPED", "no crash"
+
+    host = wait_settled(scenario)
+    agent = scenario.supervisor(host).getProcessInfo("supvisors")["pid"]
+    os.kill(agent, signal.SIGSTOP)
+    scenario.hosts.signal_supervisord(host, signal.SIGKILL)
+    os.kill(agent, signal.SIGKILL)
+    wait_replaced(scenario, host)
+    scenario.boot(host)
+    scenario.wait_master()
+    assert scenario.recorded("duplicate", DB) == []
+    assert scenario.starts(DB) == 3
+
+
+@pytest.mark.parametrize("names", [("alpha",), ("alpha", "beta", "gamma")], ids=len)
+def test_slow_stop_may_outlast_the_permit_while_the_master_shuts_down(
+    scenario: Scenario, names: tuple[str, ...]
+) -> None:
+    scenario.hold(DB)
+    scenario.start(Program(DB, "alpha", self_fence_s=SELF_FENCE_S), names=names)
+    scenario.wait_running(DB)
+    scenario.supervisor("alpha").shutdown()
+    scenario.wait_recorded("stopping", DB)
+    longer_s = SELF_FENCE_S + 2
+    scenario.assert_never(lambda: not scenario.running_on(DB), "it is not killed", longer_s)
+    scenario.release(DB)
+    scenario.wait_recorded("exited", DB)
+    scenario.wait(lambda: not scenario.hosts.by_name["alpha"].processes(), "the guard exits too")
+
+
+def test_start_fails_with_the_reason_if_its_guard_cannot_be_armed(scenario: Scenario) -> None:
+    scenario.start(Program(DB, start_sequence=0, self_fence_s=60), names=("alpha",))
+    supervisor = scenario.supervisor("alpha")
+    _, most = resource.getrlimit(resource.RLIMIT_SIGPENDING)  # each timer counts as one signal
+    resource.prlimit(supervisor.getPID(), resource.RLIMIT_SIGPENDING, (0, most))
+    scenario.supvisors("alpha").start_process("CONFIG", DB, "", False)
+    scenario.wait(lambda: "a timer" in supervisor.getProcessInfo(DB)["spawnerr"], "it fails")
+    assert scenario.starts(DB) == 0
+    resource.prlimit(supervisor.getPID(), resource.RLIMIT_SIGPENDING, (most, most))
+    scenario.wait_running(DB)
 
 
 def test_busy_supervisord_keeps_a_program_whose_permit_its_agent_has_kept_renewing(

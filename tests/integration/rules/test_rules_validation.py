@@ -79,7 +79,7 @@ def wait_warning(hosts: LiveCluster, text: str) -> None:
 def test_every_entry_point_rejects_the_same_rules(tmp_path: Path) -> None:
     with started(tmp_path, rules(SELF_FENCE)) as hosts:
         api = hosts.by_name["alpha"].rpc().supvisors
-        assert_rejected(hosts, rules("<self_fence>11</self_fence>"), "Use at least 12")
+        assert_rejected(hosts, rules("<self_fence>4</self_fence>"), "Use auto or at least 5")
         assert_rejected(hosts, rules("<requires>camera</requires>"), "Write :camera")
         # These two depend on supervisord.conf, which only the command line reads.
         assert_rejected(hosts, rules(SELF_FENCE, "camera"), "Set autostart = false", by_api=False)
@@ -87,6 +87,10 @@ def test_every_entry_point_rejects_the_same_rules(tmp_path: Path) -> None:
 
         with pytest.raises(Fault, match=r"2 hosts.*quorum.* 1 of 2"):
             api.remove_address("gamma")
+        (times,) = api.apply_rules(rules("<self_fence>auto</self_fence>"))["moves"]
+        assert "after 9 s without contact" in times
+        assert "about 12 s" in times
+        assert api.get_process_rules("station:radio")[0]["self_fence"] == 9
         api.apply_rules(rules(""))
         api.remove_address("gamma")
         wait_for(lambda: len(api.get_all_addresses_info()) == 2, hosts.logs, every_s=EVERY_S)
@@ -113,9 +117,9 @@ def test_single_host_grows_to_three_with_a_warning_while_it_is_a_pair(tmp_path: 
 
 
 def test_status_warns_about_active_rules_that_cannot_work(tmp_path: Path) -> None:
-    text = rules("<self_fence>11</self_fence><requires>camera</requires>")
+    text = rules("<self_fence>4</self_fence><requires>camera</requires>")
     with started(tmp_path, text) as hosts:
-        wait_warning(hosts, "use at least 12")
+        wait_warning(hosts, "use auto or at least 5")
         wait_warning(hosts, "write :camera")
 
         api = hosts.by_name["alpha"].rpc().supvisors

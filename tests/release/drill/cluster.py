@@ -130,9 +130,9 @@ def _install(host: Host) -> None:
 
 
 def _use_fast_setting(first: Host) -> None:
-    """Set `tick_period`, which the other hosts get when they join, and the lowest `self_fence`."""
+    """Set `tick_period`, which the other hosts get when they join, and a short `self_fence`."""
     first.run(r"sed -i '/^\[supvisors]/a tick_period = 0.25' /etc/supervisor/conf.d/supvisors.conf")
-    first.run("sed -i 's/<self_fence>16/<self_fence>4/' /srv/shop/rules.xml")
+    first.run("sed -i 's/<self_fence>auto/<self_fence>4/' /srv/shop/rules.xml")
     first.run("supervisorctl reread && supervisorctl restart supvisors")
     wait_until(lambda: status_of(first).get("master"), "the restart of the agent")
 

@@ -109,6 +109,11 @@ def _has_time_slices() -> bool:
     return version >= [6, 12] and statistics.exists() and "se.slice" in statistics.read_text()
 
 
+def postgresql_directory() -> Path | None:
+    """Return the directory of the programs in Debian's PostgreSQL server package, or None."""
+    return next((each.parent for each in Path("/usr/lib/postgresql").glob("*/bin/initdb")), None)
+
+
 def _is_debian_12() -> bool:
     release = platform.freedesktop_os_release().get("VERSION_CODENAME")
     return (release, sys.version_info.minor) == ("bookworm", 11)
@@ -171,6 +176,7 @@ REQUIREMENTS = {
     "haproxy": Requirement(_programs("haproxy"), _apt("haproxy")),
     "dnsmasq": Requirement(_programs("dnsmasq"), _apt("dnsmasq-base")),
     "redis": Requirement(_programs("redis-server", "redis-cli"), "run 'make setup'"),
+    "postgresql": Requirement(lambda: bool(postgresql_directory()), _apt("postgresql")),
     "caddy": Requirement(_programs("caddy"), _apt("caddy")),
     "prometheus": Requirement(_programs("prometheus", "promtool"), _apt("prometheus")),
     "openapi": Requirement(

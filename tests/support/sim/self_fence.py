@@ -18,7 +18,8 @@ MESH: Final = Topology.MESH
 STAR: Final = Topology.STAR
 NATS: Final = Topology.NATS
 #: The shortest time that `supvisors check` accepts with the default options.
-SELF_FENCE_S: Final = {MESH: 16, STAR: 16, NATS: 26}
+SELF_FENCE_S: Final = {MESH: 7, STAR: 7, NATS: 14}
+AUTO_S: Final = {MESH: 10, STAR: 10, NATS: 17}
 
 
 def cluster(
@@ -28,22 +29,23 @@ def cluster(
     is_fenced: bool = True,
     seed: int = 1,
     is_fast: bool = False,
+    self_fence_s: int = 0,
 ) -> World:
     """Return a cluster whose first master is alpha, and in which a program starts on `host`.
 
-    Outside a mesh, delta is a member. The program takes nearly all of its `stopwaitsecs` to stop.
+    Outside a mesh, delta is a member. The program stops so slowly that its guard must kill it.
     """
     directors = NAMES[:3]
     names = directors if topology is MESH else NAMES[:4]
     heal_s = 1.0 + max(fault.at_s + fault.for_s for fault in faults) if faults else 0.0
     starts_s = dict.fromkeys(names, 0.0)
-    tick_s, fence_s = (0.25, 4) if is_fast else (1.0, SELF_FENCE_S[topology])
+    tick_s = 0.25 if is_fast else 1.0
     plan = Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(tick_s), faults, heal_s)
     rule = ProcessRule(
         start_sequence=1,
         addresses=(host, *(name for name in reversed(names) if name != host)),
         running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
-        self_fence=fence_s if is_fenced else 0,
+        self_fence=(self_fence_s or SELF_FENCE_S[topology]) if is_fenced else 0,
     )
     workload = Workload(
         programs={("shop", "db"): Program(autorestart="always", stop_time_s=(9.0, 9.0))},

@@ -6,9 +6,10 @@ expected state is not computed by the code under test.
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from random import Random
 from typing import Final, Literal
@@ -32,6 +33,7 @@ from supvisors.domain.runs import (
     Run,
     RunCommand,
 )
+from supvisors.supervision.fence_guard import KILL_FACTOR
 from supvisors.supervision.runs.tracker import RunTracker
 from tests.support.checker.history import Ending, Origin
 from tests.support.core.taps import Tap
@@ -41,8 +43,8 @@ from tests.support.sim.workload import Key, Workload
 
 S = ProcessState
 
-#: The ring buffer is small, so that an absent agent sometimes misses records.
 PERMIT_POLL_S: Final = 0.1
+#: The ring buffer is small, so that an absent agent sometimes misses records.
 RING_LENGTH: Final = 40
 STARTSECS_S: Final = 1.0
 RETRIES: Final = 2
@@ -74,6 +76,8 @@ class PluginFiles:
     instructions: Instructions = Instructions()  # noqa: RUF009  # it is frozen
     ended_runs: tuple[ProgramReport, ...] = ()
     local_stops: frozenset[str] = frozenset()
+    #: The last renewal that the fence guard of each run has. Guards outlive supervisord too.
+    guards: dict[tuple[str, str, int], float] = field(default_factory=dict)
 
 
 class Supervisord:
@@ -133,7 +137,7 @@ class Supervisord:
         self._files = files
         self._symptoms = symptoms
         self._recorder = recorder
-        self._wall_ns = wall_ns
+        self._wall_ns, self._monotonic_s = wall_ns, monotonic_s
         self._on_record = on_record
         self._programs: dict[Key, Running] = {}
         self._ring: deque[tuple[TapRecord, tuple[ProcessInfo, ...]]] = deque(maxlen=RING_LENGTH)
@@ -311,20 +315,35 @@ class Supervisord:
         """Perform an agent's `renew`, which the orphan keeper ignores."""
         if not self.is_dead:
             self.runs.permit.renew(since_s)
+            for name, run in self._guarded_runs():
+                renewed_s = self._files.guards.get((name, run.incarnation, run.run_id), -math.inf)
+                is_valid = self._monotonic_s() < renewed_s + run.self_fence_s
+                if is_valid and run.incarnation == self.runs.incarnation:
+                    self._files.guards[name, run.incarnation, run.run_id] = max(renewed_s, since_s)
             self._watch_permit()
             self._publish_reports()
+
+    def _guarded_runs(self) -> list[tuple[str, Run]]:
+        runs = ((each.namespec, each.run) for each in self.runs.programs)
+        return [(name, run) for name, run in runs if run and run.is_alive and run.self_fence_s]
 
     def _watch_permit(self) -> None:
         """Stop the fenced programs, and keep checking while any run depends on the permit."""
         for name in self.runs.permit.take_fenced():
             group, _, process = name.partition(":")
             self._stop_process((group, process), BY_SELF_FENCE, Ending.FENCED)
+        for name, run in self._guarded_runs():
+            guard = name, run.incarnation, run.run_id
+            renewed_s = self._files.guards.setdefault(guard, self.runs.permit.renewed_s)
+            if self._monotonic_s() >= renewed_s + KILL_FACTOR * run.self_fence_s:
+                group, _, process = name.partition(":")
+                self._stopped((group, process))
 
         def check_again() -> None:
             self._is_watching_permit = False
             self._watch_permit()
 
-        if self.runs.permit.fence_due_s is not None and not self._is_watching_permit:
+        if self._guarded_runs() and not self._is_watching_permit:
             self._is_watching_permit = True
             self._schedule(PERMIT_POLL_S, check_again)
 

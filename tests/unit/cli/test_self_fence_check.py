@@ -9,7 +9,7 @@ import pytest
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.section import examine_rules, examine_section
 from supvisors.core.cluster.lease import TTL_S
-from supvisors.rules.validation import MASTER_LEASE_S
+from supvisors.rules.self_fence import MASTER_LEASE_S
 from tests.support.cli.harness import BASE, write
 
 RULES = """<root><application name="db">
@@ -20,11 +20,15 @@ RULES = """<root><application name="db">
 @pytest.mark.parametrize(
     ("seconds", "host_count", "options", "autostart", "error"),
     [
-        (16, 3, "", False, ""),
-        (15, 3, "", False, "two changes of master, which take 16 s"),
-        (16, 3, "tick_period = 2", False, "Use at least 32"),
-        (4, 3, "tick_period = 0.25", False, ""),
-        (4, 3, "tick_period = 0.3", False, "Use at least 5,"),
+        (7, 3, "", False, ""),
+        (6, 3, "", False, "a change of master, which takes 7 s"),
+        (7, 3, "tick_period = 2", False, "at least 14"),
+        (2, 3, "tick_period = 0.25", False, ""),
+        (2, 3, "tick_period = 0.3", False, "at least 3,"),
+        ("auto", 3, "tick_period = 2", False, ""),
+        ("auto", 2, "", False, "Set quorum = 2"),
+        ("auto", 3, "", True, "Set autostart = false"),
+        (-1, 3, "", False, "Use auto or a whole number"),
         (16, 3, "quorum = 1", False, "the quorum is 1 of 3 directors"),
         (16, 2, "", False, "Set quorum = 2"),
         (16, 2, "quorum = 2", False, ""),
@@ -34,7 +38,7 @@ RULES = """<root><application name="db">
     ],
 )
 def test_unsafe_self_fence_is_an_error(
-    tmp_path: Path, seconds: int, host_count: int, options: str, autostart: bool, error: str
+    tmp_path: Path, seconds: int | str, host_count: int, options: str, autostart: bool, error: str
 ) -> None:
     rules = write(tmp_path, RULES.format(seconds), "rules.xml")
     hosts = ["<alpha>localhost:65001", "<beta>localhost:65011", "<gamma>localhost:65021"]

@@ -6,7 +6,7 @@ import difflib
 import os
 import socket
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
@@ -27,6 +27,7 @@ from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.program_kind import kind_of
 from supvisors.plugin.rpc import access
 from supvisors.rules import ClusterRules
+from supvisors.rules.self_fence import auto_s
 from supvisors.rules.summary import describe_moves
 
 RPC_SECTION: Final = f"rpcinterface:{SECTION}"
@@ -146,9 +147,10 @@ def examine(reading: ParsedConf) -> ConfFindings:
 
 def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) -> tuple[str, ...]:
     """Describe the moves under the cluster's stored rules, or else under those of the file."""
-    stored = stored_rules(settings.state_dir) if settings is not None else None
+    if settings is not None:
+        rules = replace(stored_rules(settings.state_dir) or rules, auto_fence_s=auto_s(settings))
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
-    return tuple(describe_moves(stored or rules, kinds))
+    return tuple(describe_moves(rules, kinds))
 
 
 def _findings(

@@ -36,7 +36,7 @@ class Hosts:
     Attributes:
         by_name: the `Host` objects, which are replaced as the hosts change.
         in_transition: the hosts whose state can change through the passing of time alone.
-        renewed_s: when this agent last renewed the permit of each host that has had one.
+        renewed_s: by host, the arrival of the last heartbeat for which this agent gave a permit.
     """
 
     def __init__(
@@ -50,6 +50,7 @@ class Hosts:
         self._desired = desired
         self._probe_secret = probe_secret
         self._own_labels = shared.labels
+        self._lacks_guard = shared.lacks_guard
         self._unfollowed_since_s: dict[str, float] = {}
         self._orphaned_since_s: dict[str, float] = {}
         self._reporting = NO_ADDRESSES
@@ -95,6 +96,7 @@ class Hosts:
             is_shutting_down=is_present and address.stream.leaving == "shutdown",
             contact_s=received_s if state is HostState.LOST and received_s != NEVER else None,
             cut_from=self._cut_from(address),
+            has_guard=is_reporting and self._has_guard(address),
         )
         is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
         self.in_transition = self.in_transition.with_member(
@@ -141,6 +143,11 @@ class Hosts:
         return any(since_s > oldest_s for since_s in self._unfollowed_since_s.values())
 
     @property
+    def not_reporting(self) -> AddressSet:
+        """The hosts whose reports may be outdated."""
+        return self._addresses.all - self._reporting
+
+    @property
     def all_report(self) -> bool:
         """Whether the reports of every host in the cluster are up to date."""
         return self._addresses.all <= self._reporting
@@ -158,6 +165,11 @@ class Hosts:
         if epoch is None or address is self._addresses.local or address.is_orphaned:
             return True
         return address.heartbeat is not None and address.heartbeat.vote == epoch
+
+    def _has_guard(self, address: Address) -> bool:
+        if address is self._addresses.local:
+            return not self._lacks_guard
+        return address.heartbeat is not None and not address.heartbeat.lacks_guard
 
     def _cut_from(self, address: Address) -> str:
         """Return the master's name if only its link to a running host is broken, otherwise ''."""

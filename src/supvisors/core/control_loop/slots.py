@@ -51,7 +51,7 @@ class Slots:
     Attributes:
         hosts: by name; the caller keeps them up to date.
         ending: the command that restarts or shuts down the cluster, or None.
-        elected_s, rules_at: see `Cluster`.
+        inherited_s, rules_at: see `Cluster`.
     """
 
     def __init__(
@@ -82,7 +82,7 @@ class Slots:
         self._has_shifted = False
         self.hosts = hosts
         self.ending: Cause | None = None
-        self.elected_s: float | None = None
+        self.inherited_s: float | None = None
         self.rules_at = 0
 
     def cluster(self, *, may_act: bool, pending: int = 0) -> Cluster:
@@ -98,7 +98,7 @@ class Slots:
             self.ending,
             self._starting,
             self._conciliation,
-            self.elected_s,
+            self.inherited_s,
             self.rules_at,
         )
 

@@ -171,8 +171,8 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
     before = cluster.host(host)
     simulation.hosts[host] = Host(HostState.LOST, before.incarnation, node=before.node)
     delays = [
-        f"{slot.namespec}: a failover would wait until this copy has certainly stopped, because "
-        f"self_fence is {run.self_fence_s} s"
+        f"{slot.namespec}: a failover would take about {run.fence_wait_s:.0f} s, until this copy "
+        f"has certainly stopped, because self_fence is {run.self_fence_s} s"
         for slot in simulation.managed_slots()
         for run in slot.live_runs
         if run.self_fence_s and run.address == host and not slot.replica
@@ -277,9 +277,9 @@ class _Simulation:
         self.hosts = {
             name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
         }
-        # Only a master has `elected_s`, without which no permit would ever expire.
+        # Only a master has `inherited_s`, without which no permit would ever expire.
         self._cluster = replace(
-            cluster, hosts=self.hosts, pending=_UNTHROTTLED, elected_s=cluster.now_s
+            cluster, hosts=self.hosts, pending=_UNTHROTTLED, inherited_s=cluster.now_s
         )
         self._applications = {each.record.name: each for each in applications}
         self._outcomes: dict[str, Sequence[Outcome]] = {}

@@ -469,12 +469,12 @@ class Orchestrator:
             self.control_loop.mark_host(name)
         examined = addresses.of(changed & addresses.all)
         for address in examined:
-            self._permits.handle_permit_request(address, self._permit_s_of(address))
             labels = self._hosts.get(address.name).labels
             if self._hosts.refresh(address):
                 if labels != self._hosts.get(address.name).labels:
                     self.slots.forget_labels(address)
                 self.control_loop.mark_host(address.name)
+            self._permits.handle_permit_request(address, self._permit_s_of(address))
         for namespec in self.slots.take_shifted():
             self.desired.affected.add(namespec)
             self.control_loop.mark_program(namespec)
@@ -503,7 +503,10 @@ class Orchestrator:
             self._send_later_rules()
         self._refresh_hosts(is_tick=is_tick)
         self._permits.advance(is_tick=is_tick)
-        self.slots.elected_s = self._permits.elected_s
+        if self.slots.inherited_s != self._permits.inherited_s:
+            self.slots.inherited_s = self._permits.inherited_s
+            for address in self._shared.addresses.of(self._hosts.not_reporting):
+                self.control_loop.mark_host(address.name)  # the end of its permit has changed
         leads = self._led_epoch is not None and stays and state is not SupvisorsState.INITIALIZATION
         acts = leads and may_act and self._table.is_writable and self._take_over()
         self._reconcile_as(may_act=acts)

@@ -261,6 +261,7 @@ class Heartbeat:
         machine: the supervisord that it serves, and where that runs.
         labels: its option `labels`.
         is_rejected: a director that it cannot reach reports that it was removed from the cluster.
+        lacks_guard: its supervisord still runs a plugin that starts no fence guards.
     """
 
     number: Count
@@ -301,6 +302,7 @@ class Heartbeat:
     removed: tuple[Name, ...] = ()
     labels: Labels = ()
     is_rejected: bool = False
+    lacks_guard: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""
@@ -801,6 +803,7 @@ class CallResult:
         is_outcome_unknown: the call timed out, so it may or may not have been executed.
         before, after: a long result is sent in parts. These are the numbers of characters before
             and after this part.
+        confirmed_ago_ms: for `confirm`, how long the voter has not confirmed an earlier master.
     """
 
     call_id: Name
@@ -811,3 +814,4 @@ class CallResult:
     is_outcome_unknown: bool = False
     before: int = 0
     after: int = 0
+    confirmed_ago_ms: Count = 0

@@ -22,7 +22,7 @@ from supvisors.core.protocol.limits import (
     Text,
 )
 from supvisors.domain.immutable import immutable
-from supvisors.domain.runs import ACTIVE_PHASES, Phase
+from supvisors.domain.runs import ACTIVE_PHASES, FENCE_MARGIN, Phase
 
 
 class CauseKind(StrEnum):
@@ -273,7 +273,7 @@ class RunRecord:
             *final* until a later start.
         is_presumed: its host was lost, and has not confirmed the end.
         stop_requested: why the master stops it, or None.
-        stop_wait_s: for a self-fenced run, its `stopwaitsecs`. A new master may have no report.
+        stop_wait_s: the `stopwaitsecs` of a self-fenced run that has no fence guard, otherwise 0.
         was_late: it has missed the deadline of its readiness check, so its start has failed. It
             may have become ready since.
         skipped_for: the program whose failed start ended a rolling restart before this run's turn.
@@ -306,6 +306,11 @@ class RunRecord:
     is_replaced: bool = False
     replaced_after_ms: int = 0
     previous_address: NameOrEmpty = ""
+
+    @property
+    def fence_wait_s(self) -> float:
+        """How long after the beginning of its last permit a self-fenced run is certainly over."""
+        return (self.self_fence_s + self.stop_wait_s) * FENCE_MARGIN
 
     @property
     def is_active(self) -> bool:

@@ -60,13 +60,14 @@ class Host:
         loading: the expected loading of its live and pending runs and of reservations, in percent.
         runs: the number of managed runs and reservations that `loading` covers.
         pending: the number of its pending runs.
-        renewed_s: unless it reports, when this agent last renewed its permit; otherwise 0.
+        renewed_s: unless it reports, its entry in `Hosts.renewed_s`; otherwise 0.
         node: its host string in the roster, or '' if that equals its name.
         labels: its option `labels`. They only explain why it is not among a slot's candidates.
         is_shutting_down: its supervisord is stopping all programs in order to exit.
         contact_s: if it is lost, when its last heartbeat arrived. Otherwise, or if none did, None.
         cut_from: the master, if the host is alive but its link to the master is broken. It only
             explains why a command fails.
+        has_guard: it reports, and starts its self-fenced runs under a fence guard.
     """
 
     state: HostState = HostState.LOST
@@ -83,6 +84,7 @@ class Host:
     is_shutting_down: bool = False
     contact_s: float | None = None
     cut_from: str = ""
+    has_guard: bool = False
 
     @property
     def is_gone(self) -> bool:
@@ -109,8 +111,7 @@ class Cluster:
         ending: the command that restarts or shuts down the cluster, or None.
         conciliation_strategy: None if the option is not set.
         rules_at: the timestamp of the stored rules, or 0. Earlier failures have a lower `ended_at`.
-        elected_s: when the caller took office as master, or None if it is not in office. No permit
-            counts from a later time, except by `Host.renewed_s`.
+        inherited_s: no permit of an earlier master began later. None unless the caller is master.
     """
 
     hosts: Mapping[str, Host]
@@ -122,7 +123,7 @@ class Cluster:
     ending: Cause | None = None
     starting_strategy: StartingStrategy = StartingStrategy.CONFIG
     conciliation_strategy: ConciliationStrategy | None = None
-    elected_s: float | None = None
+    inherited_s: float | None = None
     rules_at: int = 0
 
     def host(self, name: str) -> Host:

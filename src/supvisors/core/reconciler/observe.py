@@ -11,10 +11,6 @@ from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH, ConciliationStrategy
 from supvisors.domain.runs import ACTIVE_PHASES, HOST_FAILURES_MAX, STABLE_S, Origin, Phase, Run
 
-#: The master waits this much longer than a host needs to fence a run, because clocks drift and
-#: hosts are slow.
-FENCE_MARGIN: Final = 4 / 3
-
 _PROGRESS: Final = {
     Phase.PENDING: 0,
     Phase.STARTING: 1,
@@ -124,10 +120,10 @@ def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
     """
     host = cluster.host(run.address)
     is_silent = run.is_alive and host.state is not HostState.REPORTING
-    if not run.self_fence_s or not is_silent or cluster.elected_s is None:
+    if not run.self_fence_s or not is_silent or cluster.inherited_s is None:
         return None
-    renewed_s = max(host.renewed_s, cluster.elected_s)
-    return renewed_s + (run.self_fence_s + run.stop_wait_s) * FENCE_MARGIN
+    renewed_s = max(host.renewed_s, cluster.inherited_s)
+    return renewed_s + run.fence_wait_s
 
 
 # --- step 1: the known runs ----------------------------------------------------------------
@@ -290,7 +286,7 @@ def _new_record(
     if by_master or missed_rule:  # started by another master, or before its host had the rule
         # The exception is an operator's start on one host, which earlier rules allowed.
         record = replace(record, is_replaced=not generation < run.generation < cluster.rules_at)
-    record = _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
+    record = _with_status(cluster, with_self_fence(cluster, slot, record, run.self_fence_s), run)
     return _update(cluster, slot, record)
 
 
@@ -304,11 +300,12 @@ def _is_local_duplicate(assigned: RunRecord, run: Run) -> bool:
     return is_manual or cause.kind is CauseKind.AUTOSTART
 
 
-def with_self_fence(slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
+def with_self_fence(cluster: Cluster, slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
     """Copy the `self_fence` and stop timeouts into a run's record, unless `self_fence_s` is 0."""
-    if not self_fence_s:
-        return run
-    return replace(run, self_fence_s=self_fence_s, stop_wait_s=slot.stop_wait_s)
+    host = cluster.host(run.address)
+    is_guarded = host.has_guard and host.incarnation == run.incarnation
+    stop_wait_s = 0 if is_guarded else slot.stop_wait_s
+    return replace(run, self_fence_s=self_fence_s, stop_wait_s=stop_wait_s) if self_fence_s else run
 
 
 def _adopt(

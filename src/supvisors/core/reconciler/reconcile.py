@@ -387,7 +387,7 @@ class _Plan:
         assignment = Assignment(
             slot.namespec,
             slot.replica,
-            with_self_fence(slot, run, slot.rule.self_fence),
+            with_self_fence(self._cluster, slot, run, slot.rule.self_fence),
             others=tuple(as_replaced(self._cluster, each) for each in previous.presumed_runs),
             failed_hosts=attempt.failed_hosts,
             restart_attempts=attempt.restart_attempts,

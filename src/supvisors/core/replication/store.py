@@ -144,11 +144,12 @@ class Store(ABC):
         return quorum.is_reached(staying) and not quorum.should_shrink(self._away)
 
     def disk_of_promise(self, epoch: Vote | None) -> str | None:
-        """Return the ID of the local storage if `epoch` is the latest master term accepted here.
+        """Return the ID of the local storage if `epoch` is the latest master term, and is saved.
 
         Otherwise return None. The ID changes when the host loses its saved table.
         """
-        return self._replica.saved.disk if epoch == self._replica.promise else None
+        saved = self._replica.saved
+        return saved.disk if epoch == self._replica.promise == saved.promise else None
 
     def count_voters(self) -> None:
         """Recompute the voters and the quorum size from the stored voter list and the host list."""

@@ -19,12 +19,13 @@ from typing import Any
 
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.loggers import FileHandler
-from supervisor.options import split_namespec
+from supervisor.options import ProcessException, split_namespec
 from supervisor.states import ProcessStates
 
 from supvisors.domain.runs import BY_NOTHING, ProcessCause
 from supvisors.plugin.causes import Causes
 from supvisors.plugin.command_line import without_command_line
+from supvisors.plugin.fence_guards import FenceGuard
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.log_reading import ProgramLog
 from supvisors.plugin.notify_socket import NotifySocket
@@ -67,6 +68,7 @@ class ProcessHooks:
         defers_exit: returns whether to hide an exit from Supervisor until the process group is
             empty; see `RunControl.defers_exit`.
         is_one_shot: returns whether the program with a namespec may exit before its `startsecs`.
+        arm_fence_guard: returns the guard that the program with a namespec needs, or None.
 
     Attributes:
         spawns: how often Supervisor has tried to spawn the process.
@@ -87,6 +89,7 @@ class ProcessHooks:
         flush: Callable[[ProcessHooks], None],
         defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
         is_one_shot: Callable[[str], bool],
+        arm_fence_guard: Callable[[str], FenceGuard | None],
     ) -> None:
         self.process = process
         self.group = process.group.config.name if process.group else process.config.name
@@ -117,10 +120,10 @@ class ProcessHooks:
         self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
         self._defers_exit = guard.wrap(defers_exit, False)
-        self._is_one_shot = guard.wrap(is_one_shot, False)
+        self._fence_guard: FenceGuard | None = None
         self._override_spawn()
-        self._override_finish()
-        self._override_arguments()
+        self._override_finish(guard.wrap(is_one_shot, False))
+        self._override_arguments(arm_fence_guard)
         self._override_causes()
 
     def _override_spawn(self) -> None:
@@ -141,17 +144,22 @@ class ProcessHooks:
                 self._flush(self)
                 watch_logs()
 
-        def spawn_with_notify_socket(*arguments: Any) -> Any:
+        def prepare_and_exec(*arguments: Any) -> Any:
             # This is the forked child, in which no exception may return to supervisord's loop.
             with contextlib.suppress(Exception):
                 if self.notify is not None:
                     self.notify.export()
+            try:
+                if self._fence_guard is not None:
+                    self._fence_guard.add_this_process(process.config.stopsignal)
+            except Exception:  # it must not run without its guard
+                os._exit(127)
             return spawn_as_child(*arguments)
 
         process.spawn = spawn_with_pid
-        process._spawn_as_child = spawn_with_notify_socket
+        process._spawn_as_child = prepare_and_exec
 
-    def _override_finish(self) -> None:
+    def _override_finish(self, is_one_shot: Callable[[str], bool]) -> None:
         process = self.process
         finish = process.finish
 
@@ -159,7 +167,7 @@ class ProcessHooks:
             self._wait_status = status
             self._is_exit_deferred = False
             started_s = process.laststart
-            if self.is_expected(status) and self._is_one_shot(self.namespec):
+            if self.is_expected(status) and is_one_shot(self.namespec):
                 process.laststart -= process.config.startsecs  # or Supervisor would run it again
             try:
                 return finish(pid, status)
@@ -174,7 +182,7 @@ class ProcessHooks:
 
         process.finish = finish_unless_deferred
 
-    def _override_arguments(self) -> None:
+    def _override_arguments(self, arm_fence_guard: Callable[[str], FenceGuard | None]) -> None:
         process = self.process
         get_execv_args = process.get_execv_args
 
@@ -186,9 +194,20 @@ class ProcessHooks:
                 self.extra_args = ""
             if self.extra_args:
                 argv = [*argv, *shlex.split(self.extra_args)]
+            if process.state == ProcessStates.STARTING:  # Supervisor handles an error only here
+                self._require_fence_guard(arm_fence_guard)
             return filename, argv
 
         process.get_execv_args = execv_args_with_extra
+
+    def _require_fence_guard(self, arm: Callable[[str], FenceGuard | None]) -> None:
+        try:
+            self._fence_guard = arm(self.namespec)
+        except Exception as error:
+            raise ProcessException(
+                f"cannot start the guard that self_fence needs ({error}). Hint: check the limits "
+                "on processes and open files, and that supervisord's Python has ctypes"
+            ) from error
 
     def _watch_logs(self) -> None:
         """Observe the log files that Supervisor has opened for a new run."""

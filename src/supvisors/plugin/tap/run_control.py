@@ -29,6 +29,7 @@ from supvisors.domain.runs import (
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.failover_rules import read_group_rules
+from supvisors.plugin.fence_guards import FenceGuard, FenceGuards
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.notify_socket import NotifySocket
 from supvisors.plugin.own_instance import state_dir_conflict
@@ -107,7 +108,7 @@ class RunControl:
     Args:
         is_connected: returns whether the agent is connected.
         read_renewals: applies the renewals of the permit that the agent has sent.
-        notify_directory: returns the directory for notify sockets, or '' if there is none.
+        socket_directory: returns the directory for notify and guard sockets, or ''.
         on_trigger: called with the namespec of a process whose watchdog must be evaluated now.
     """
 
@@ -117,11 +118,12 @@ class RunControl:
         incarnation: str,
         is_connected: Callable[[], bool],
         read_renewals: Callable[[], None],
-        notify_directory: Callable[[], str],
+        socket_directory: Callable[[], str],
         on_trigger: Callable[[str], None],
     ) -> None:
         self.tracker = RunTracker(incarnation, time.time_ns, is_connected, _permit_clock_s)
         self.files = RunFiles(guard)
+        self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
         self._guard = guard
         self._supervisord: Any = None
         self._wakeups: Wakeups | None = None
@@ -132,7 +134,7 @@ class RunControl:
         self._rereads = 0
         self._fence_due_s: float | None = None
         self._read_renewals = guard.wrap(read_renewals, None)
-        self._notify_directory = notify_directory
+        self._socket_directory = socket_directory
         self._on_trigger = on_trigger
         #: The processes that were stopped for being UNHEALTHY, and have not been spawned again.
         self._unhealthy: dict[ProcessHooks, ProcessGroup] = {}
@@ -188,12 +190,8 @@ class RunControl:
         self.tracker.instruct(instructions)
 
     def poll(self) -> None:
-        """Stop programs whose permission to run has expired, and do the other periodic work.
-
-        This also checks leftover process groups, and saves which programs were stopped locally.
-        """
+        """Check leftover process groups and health restarts, and save the local stops."""
         self.detect_shutdown()
-        self._fence()
         if self._remainders and time.monotonic() >= self._next_poll_s:
             self._poll_remainders()
         if self._unhealthy:
@@ -201,19 +199,31 @@ class RunControl:
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
 
-    def _fence(self) -> None:
+    def fence(self) -> None:
         """Stop the `self_fence` programs whose permit from the master has expired.
 
         Also schedule a wake-up of the loop for the next expiry.
         """
-        if (due_s := self.tracker.permit.fence_due_s) is not None and due_s <= _permit_clock_s():
+        now_s = _permit_clock_s()
+        due_s = self.tracker.permit.fence_due_s
+        if self.fence_guards.is_overdue or (due_s is not None and due_s <= now_s):
             self._read_renewals()  # renewals may have arrived during a long loop iteration
         for namespec in self.tracker.permit.take_fenced():
             self._guard.wrap(self._stop_fenced, None)(namespec)
+        self.fence_guards.close_finished(now_s)
         due_s = self.tracker.permit.fence_due_s
         if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
             self._wakeups.at(time.time() + due_s - _permit_clock_s())
         self._fence_due_s = due_s
+
+    def arm_fence_guard(self, namespec: str) -> FenceGuard | None:
+        """Return the guard for a program's next process, or None; see `FenceGuards.for_spawn`."""
+        run = self.tracker.run(namespec)
+        if run is None or not run.self_fence_s:
+            return None
+        options = self._supervisord.options
+        agent_uid = user_of(agent_of(self._supervisord))
+        return self.fence_guards.for_spawn(namespec, run.self_fence_s, options, agent_uid)
 
     def _stop_fenced(self, namespec: str) -> None:
         hooks = hooks_of(self._process(namespec))
@@ -409,7 +419,7 @@ class RunControl:
             lambda: self._on_trigger(namespec),
         )
         try:
-            if not (directory := self._notify_directory()):
+            if not (directory := self._socket_directory()):
                 raise OSError("the directory of the PID table is missing")
             socket_map = self._supervisord.options.get_socket_map()
             hooks.notify.open(directory, hooks.process.config.uid, socket_map)

@@ -6,9 +6,7 @@ import math
 from collections.abc import Callable
 from dataclasses import replace
 
-from supvisors.domain.runs import (
-    Phase,
-)
+from supvisors.domain.runs import Phase
 from supvisors.supervision.runs.conditions import StartConditions
 from supvisors.supervision.runs.programs import ProgramTable
 
@@ -22,8 +20,8 @@ class Permit:
         self._programs = programs
         self._conditions = conditions
         self._monotonic_s = monotonic_s
-        #: A new incarnation has no permit.
-        self._renewed_s = -math.inf
+        #: The time from which the permit counts. A new incarnation has none.
+        self.renewed_s = -math.inf
         self._fenced: list[str] = []
 
     def renew(self, since_s: float, arrived_s: float = math.inf) -> None:
@@ -42,7 +40,7 @@ class Permit:
         self.fence_expired(now_s)
         fenced = (each for each in self._conditions.instructions.programs if each.self_fence_s)
         expired = [each for each in fenced if self.has_expired(each.self_fence_s, now_s)]
-        self._renewed_s = max(self._renewed_s, min(since_s, now_s))
+        self.renewed_s = max(self.renewed_s, min(since_s, now_s))
         for each in expired:
             if not self.has_expired(each.self_fence_s, now_s):
                 report = self._programs.report(each.namespec)
@@ -52,7 +50,7 @@ class Permit:
     def fence_due_s(self) -> float | None:
         """When the first self-fenced program must stop without a renewal; None if none runs."""
         timeouts_s = self._programs.self_fenced.values()
-        return self._renewed_s + min(timeouts_s) if timeouts_s else None
+        return self.renewed_s + min(timeouts_s) if timeouts_s else None
 
     def take_fenced(self) -> list[str]:
         """Return and clear the programs whose permit has expired, which the caller must stop."""
@@ -62,7 +60,7 @@ class Permit:
         return fenced
 
     def has_expired(self, self_fence_s: int, now_s: float) -> bool:
-        return now_s >= self._renewed_s + self_fence_s
+        return now_s >= self.renewed_s + self_fence_s
 
     def fence_expired(self, now_s: float) -> None:
         """End the runs whose permit had expired at the given time."""

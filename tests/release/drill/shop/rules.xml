@@ -3,7 +3,7 @@
   <application name="shop">
     <failover>together</failover>
     <program name="ip">
-      <self_fence>16</self_fence>
+      <self_fence>auto</self_fence>
     </program>
     <program name="redis">
       <readiness tcp="6379"/>
@@ -26,6 +26,6 @@
   </application>
   <application name="auditor">
     <failover>together</failover>
-    <self_fence>16</self_fence>
+    <self_fence>auto</self_fence>
   </application>
 </root>

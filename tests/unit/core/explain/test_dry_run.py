@@ -141,12 +141,13 @@ def test_host_loss_dry_run_predicts_the_failover_of_a_self_fenced_program_on_any
     dump = read_dump(text[text.index("[cluster]") :])
     run = dump.applications[0].slots[0].run
     assert run is not None
-    as_follower = replace(dump.cluster, elected_s=None)
+    as_follower = replace(dump.cluster, inherited_s=None)
     view = ManagedCluster({}).core.view()
     outcome = try_loss(view, lambda _: (as_follower, dump.applications), run.address)
     assert [order.action for order in outcome.commands] == ["start"]
     assert (outcome.down, outcome.problems) == ((), ())
     assert "self_fence is 20 s" in outcome.notes[0]
+    assert f"about {(20 + run.stop_wait_s) * 4 / 3:.0f} s" in outcome.notes[0]
 
 
 @pytest.mark.parametrize("seed", range(1, 4))

@@ -104,7 +104,10 @@ def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failove
     cluster.request("alpha", "start_process", DB)
     assignment = cluster.nodes["alpha"].core.table.get(slot_key(DB))
     assert isinstance(assignment, Assignment)
-    assert assignment.run.stop_wait_s == 10
+    assert assignment.run.stop_wait_s == 0
+    (application,) = cluster.nodes["alpha"].core.snapshot(None)[1]
+    (slot,) = (each for each in application.slots if each.namespec == DB)
+    assert slot.stop_wait_s == 10, "this would apply on a host without a guard"
 
 
 @pytest.mark.parametrize("strategy", [each for each in ConciliationStrategy if each.name != "USER"])

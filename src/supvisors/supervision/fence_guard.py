@@ -1,0 +1,256 @@
+"""The fence guard: a process through which the kernel kills self-fenced programs at a deadline.
+
+A POSIX timer sends SIGKILL to the guard unless the permit is renewed. The guard holds one pipe for
+each process group of the programs, and the kernel sends SIGKILL to that group when the pipe closes.
+The programs therefore end even if supervisord, the agent and the guard are all frozen or killed.
+
+The plugin runs this file as a script, so it imports only the standard library. It receives the
+plugin's `Message`s on its standard input, and the agent's renewals on its standard output; both are
+datagram sockets. It writes `ARMED` or an error to its standard error.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import resource
+import select
+import signal
+import socket
+import struct
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from enum import IntEnum
+
+#: The programs are dead at this multiple of `self_fence`. The master waits until `FENCE_MARGIN`.
+KILL_FACTOR = 9 / 8
+#: At this multiple the guard sends the stop signals, unless supervisord has done that.
+STOP_FACTOR = 17 / 16
+ARMED = b"armed"
+
+#: How often the guard looks for descendants that have left their process group.
+_SCAN_PERIOD_S = 0.5
+#: The last scan begins this long before the timer expires.
+_LAST_SCAN_S = 0.05
+_FORMAT = struct.Struct("Bdd")
+_TIMER_ABSTIME = 1
+
+
+class Message(IntEnum):
+    """The kinds of datagram that a guard receives. Each has room for two numbers."""
+
+    #: Carries the arguments of `Permit.renew`.
+    RENEW = 1
+    #: Carries the PID and the stop signal of a program, and the result of `killing_pipe`.
+    ADD = 2
+    #: supervisord is sending the stop signals.
+    STOPPING = 3
+    #: All runs have ended, so the guard exits without killing anything.
+    RELEASE = 4
+
+    def encode(self, first: float = 0, second: float = 0) -> bytes:
+        return _FORMAT.pack(self, first, second)
+
+
+def socket_prefix(incarnation: str) -> str:
+    """Return how the socket names of a supervisord's guards begin, in the PID table's directory."""
+    return f"guard-{incarnation}-"
+
+
+def renew_guards(directory: str, incarnation: str, since_s: float) -> None:
+    """Pass a renewal from the agent to the guards, because supervisord may be blocked.
+
+    This never blocks or raises. The plugin sends the same renewal when it can.
+    """
+    message = Message.RENEW.encode(since_s, now_s())
+    with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+        for name in os.listdir(directory):
+            if name.startswith(socket_prefix(incarnation)):
+                with suppress(OSError):
+                    sender.sendto(message, socket.MSG_DONTWAIT, os.path.join(directory, name))
+
+
+def killing_pipe(group_id: int) -> tuple[int, ...]:
+    """Return a pipe whose closing kills a process group, and never a later one with the same ID."""
+    pipe = os.pipe()
+    for end in pipe:  # the end that is closed last sends the signal, and that can be either
+        with suppress(ProcessLookupError):
+            fcntl.fcntl(end, fcntl.F_SETOWN, -group_id)
+        fcntl.fcntl(end, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(end, fcntl.F_SETFL, os.O_ASYNC)
+    return pipe
+
+
+def now_s() -> float:
+    """Return the time on the clock of permits, which keeps counting during a suspend."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+class _Programs:
+    """The process groups that are killed when this process exits."""
+
+    def __init__(self) -> None:
+        self._pipes: dict[int, tuple[int, ...]] = {}
+        self._stop_signals: dict[int, int] = {}
+        self._members: set[int] = set()
+
+    def __bool__(self) -> bool:
+        return bool(self._pipes)
+
+    def add(self, pid: int, stop_signal: int, pipe: tuple[int, ...]) -> None:
+        self._pipes[pid] = pipe
+        self._stop_signals[pid] = stop_signal
+        self._members.add(pid)
+
+    def scan(self) -> bool:
+        """Drop the empty groups, and add those of descendants; return whether there are new ones.
+
+        PostgreSQL, for example, puts each of its children in a group of its own.
+        """
+        for group_id in [each for each in self._pipes if not _send(-each, 0)]:
+            self._stop_signals.pop(group_id, None)
+            for end in self._pipes.pop(group_id):
+                os.close(end)
+        count = len(self._pipes)
+        # Known members are kept, because their parent may have exited.
+        pending = [pid for pid in self._members if _group_of(pid) in self._pipes]
+        self._members = set(pending)
+        while pending:
+            children = set(_children(pending.pop())) - self._members
+            self._members |= children
+            pending += children
+            for pid in children:
+                if _group_of(pid) == pid and pid not in self._pipes:
+                    with suppress(OSError):  # a lack of descriptors must not kill the programs
+                        self._pipes[pid] = killing_pipe(pid)
+        return len(self._pipes) > count
+
+    def stop(self) -> None:
+        for pid, number in self._stop_signals.items():
+            _send(pid, number)
+
+    def freeze(self) -> None:
+        """Suspend all groups, so that none can create another one before it is killed."""
+        has_new = True
+        while has_new:
+            for group_id in self._pipes:
+                _send(-group_id, signal.SIGSTOP)
+            has_new = self.scan()
+
+    def release(self) -> None:
+        for pipe in self._pipes.values():
+            for end in pipe:
+                fcntl.fcntl(end, fcntl.F_SETFL, 0)
+
+
+def _send(pid: int, signal_number: int) -> bool:
+    try:
+        os.kill(pid, signal_number)
+    except OSError:
+        return False
+    return True
+
+
+def _group_of(pid: int) -> int:
+    try:
+        return os.getpgid(pid)
+    except OSError:
+        return 0
+
+
+def _children(pid: int) -> Iterator[int]:
+    """Yield a process's children. A scan of all of /proc could block on an unrelated process."""
+    with suppress(OSError):
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with suppress(OSError), open(f"/proc/{pid}/task/{thread}/children", "rb") as stream:
+                yield from map(int, stream.read().split())
+
+
+def _create_timer() -> Callable[[float], None]:
+    """Return a function that sets the time at which the kernel kills this process."""
+    import ctypes  # only here, because supervisord imports this module too
+
+    library = ctypes.CDLL("librt.so.1", use_errno=True)
+    timer = ctypes.c_void_p()
+    event = struct.pack("Pi60x", 0, signal.SIGKILL)  # a `struct sigevent` with SIGEV_SIGNAL
+
+    def check(result: int) -> None:
+        if result:
+            raise OSError(f"cannot set a timer: {os.strerror(ctypes.get_errno())}")
+
+    def kill_at(time_s: float) -> None:
+        setting = struct.pack("4l", 0, 0, *divmod(int(time_s * 1e9), 10**9))
+        check(library.timer_settime(timer, _TIMER_ABSTIME, setting, None))
+
+    check(library.timer_create(time.CLOCK_BOOTTIME, event, ctypes.byref(timer)))
+    return kill_at
+
+
+class _Guard:
+    """Guards the programs with the `self_fence` `permit_s`. The permit counts from `renewed_s`."""
+
+    def __init__(self, permit_s: float, renewed_s: float) -> None:
+        self._permit_s = permit_s
+        self._renewed_s = renewed_s
+        self._plugin = socket.socket(fileno=0)
+        self._agent = socket.socket(fileno=1)
+        self._supervisord_pid = os.getppid()
+        self._programs = _Programs()
+        self._is_stopping = False
+        self._kill_at = _create_timer()
+        self._kill_at(self._time_s(KILL_FACTOR))
+
+    def _time_s(self, factor: float) -> float:
+        return self._renewed_s + factor * self._permit_s
+
+    def run(self) -> None:
+        """Return when the programs must be killed, or when none is left and none can follow."""
+        scan_s = 0.0
+        while self._programs or not (self._is_stopping or os.getppid() != self._supervisord_pid):
+            kill_s = self._time_s(KILL_FACTOR) - _LAST_SCAN_S
+            due_s = kill_s if self._is_stopping else self._time_s(STOP_FACTOR)
+            timeout_s = max(0, min(due_s, scan_s) - now_s())
+            if ready := select.select([self._plugin, self._agent], [], [], timeout_s)[0]:
+                self._receive(ready[0])
+            elif now_s() < due_s:
+                self._programs.scan()
+                scan_s = now_s() + _SCAN_PERIOD_S
+            elif self._is_stopping:
+                self._programs.freeze()
+                return
+            else:
+                self._programs.stop()
+                self._is_stopping = True
+
+    def _receive(self, sender: socket.socket) -> None:
+        data, pipe, _, _ = socket.recv_fds(sender, _FORMAT.size, 2)
+        match _FORMAT.unpack(data):
+            # A permit that has expired stays expired, so that a fenced program cannot linger.
+            case Message.RENEW, since_s, arrived_s if arrived_s < self._time_s(1):
+                self._renewed_s = max(self._renewed_s, min(since_s, arrived_s))
+                self._kill_at(self._time_s(KILL_FACTOR))
+            case _ if sender is self._agent:
+                pass  # it may have fewer privileges than supervisord, so it can only renew
+            case Message.ADD, pid, stop_signal:
+                self._programs.add(int(pid), int(stop_signal), tuple(pipe))
+            case Message.STOPPING, _, _:
+                self._is_stopping = True
+            case Message.RELEASE, _, _:
+                self._programs.release()
+                sys.exit()
+
+
+def _main() -> None:
+    os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    guard = _Guard(*map(float, sys.argv[1:]))
+    os.write(2, ARMED)
+    os.dup2(0, 2)  # this closes the stream, and keeps its descriptor from being used for a pipe
+    guard.run()
+
+
+if __name__ == "__main__":
+    _main()

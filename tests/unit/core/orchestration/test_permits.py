@@ -1,0 +1,77 @@
+"""The times from which a master waits for self-fenced programs, and what voters report for that."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.core.protocol.inputs import CallReceived, CallResultReceived
+from supvisors.core.protocol.messages import Call, CallResult, Vote
+from supvisors.core.protocol.outputs import SendCall, SendCallResult, SendHeartbeat
+from supvisors.core.protocol.records import Assignment, slot_key
+from supvisors.domain.model import ProcessRule
+from tests.support.core.managed import ManagedCluster
+
+WEB = "shop:web"
+RULE = ProcessRule(addresses=("beta", "alpha"), self_fence=9)
+
+
+def confirm(cluster: ManagedCluster, master: str, epoch: int) -> CallResult:
+    """Return alpha's response to a master that asks for a confirmation."""
+    sent = [each.heartbeat for each in cluster.outputs if isinstance(each, SendHeartbeat)]
+    call = Call(f"{master}-1", "confirm", "", "", Vote(epoch, master, "1"), "1", sent[-1].number, 5)
+    outputs = cluster.handle_input(CallReceived(master, call))
+    return next(each.answer for each in outputs if isinstance(each, SendCallResult))
+
+
+def requests(cluster: ManagedCluster) -> list[str]:
+    calls = (o.call for o in cluster.outputs if isinstance(o, SendCall) and o.address == "beta")
+    return [call.call_id for call in calls if call.action == "confirm"]
+
+
+def test_voter_reports_its_start_and_then_its_last_confirmation_of_an_earlier_master() -> None:
+    cluster = ManagedCluster({})
+    cluster.elect("beta", 5)
+    cluster.seconds(20)
+    assert 20_000 <= confirm(cluster, "beta", 5).confirmed_ago_ms <= 1000 * cluster.now
+    cluster.elect("gamma", 6)
+    cluster.seconds(4)
+    assert confirm(cluster, "gamma", 6).confirmed_ago_ms == 4000
+    assert confirm(cluster, "beta", 5).fault
+    cluster.seconds(2)
+    assert confirm(cluster, "gamma", 6).confirmed_ago_ms == 6000
+
+
+def test_new_master_counts_from_the_latest_time_that_its_majority_reports() -> None:
+    cluster = ManagedCluster({WEB: RULE})
+    cluster.elect("gamma", 5)
+    cluster.seconds(30)
+    cluster.lose("gamma")
+    cluster.follow()
+    cluster.seconds(2)
+    response = CallResult(requests(cluster)[-1], confirmed_ago_ms=6000)
+    cluster.handle_input(CallResultReceived("beta", response))
+    assert cluster.core.snapshot(None)[0].inherited_s == cluster.now - 6
+
+
+def test_only_the_newest_round_of_confirmations_is_retried() -> None:
+    cluster = ManagedCluster({WEB: RULE})
+    cluster.seconds(10)
+    cluster.forget()
+    cluster.seconds(1)
+    assert 1 <= len(set(requests(cluster))) <= 2
+
+
+@pytest.mark.parametrize(("lacks_guard", "wait_s"), [(False, 12), (True, (9 + 10) * 4 / 3)])
+def test_stopwaitsecs_counts_only_on_a_host_without_a_guard_even_for_a_pending_run(
+    lacks_guard: bool, wait_s: float
+) -> None:
+    cluster = ManagedCluster({WEB: RULE})
+    beta = cluster.peers["beta"]
+    beta.heartbeat = replace(beta.heartbeat, lacks_guard=lacks_guard)
+    cluster.seconds(1)
+    cluster.ask_master("start_process", WEB)
+    assignment = cluster.core.table.get(slot_key(WEB))
+    assert isinstance(assignment, Assignment)
+    assert (assignment.run.address, assignment.run.fence_wait_s) == ("beta", pytest.approx(wait_s))
