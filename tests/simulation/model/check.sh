@@ -1,12 +1,12 @@
 #!/bin/sh
-# Explores every state of replication.pml within three sets of bounds, then checks that each mutant
+# Explores every state of both models within several sets of bounds, then checks that each mutant
 # violates the assertion.
 set -eu
 
 for tool in spin cc; do
     command -v $tool >/dev/null || { echo "$tool is missing. Hint: apt-get install spin gcc"; exit 1; }
 done
-model=$(cd "$(dirname "$0")" && pwd)/replication.pml
+models=$(cd "$(dirname "$0")" && pwd)
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 cd "$scratch"
@@ -20,8 +20,8 @@ check() {
     expected=$1
     shift
     spin "$@" -a "$model"
-    cc -w -DSAFETY -DNOREDUCE -o pan pan.c
-    ./pan -w22 >result
+    cc -O1 -w -DSAFETY -DNOREDUCE -o pan pan.c
+    ./pan -w24 -m1000000 >result
     if ! grep -q "$expected" result || grep -q "too small\|out of memory" result; then
         cat result
         echo "FAILED: $*"
@@ -30,6 +30,7 @@ check() {
     echo "ok: $* ($(awk '/states, stored/ { print $1 }' result) states)"
 }
 
+model=$models/replication.pml
 for bounds in "$DISK_LOSS" "$THREE_MASTERS" "$TWO_HOSTS"; do
     check "errors: 0" $bounds
 done
@@ -42,3 +43,16 @@ done
 for mutant in HALF_IS_A_QUORUM CHANGES_VOTERS_BEFORE_COMMIT; do
     check "assertion violated" $TWO_HOSTS -DMUTANT_$mutant
 done
+
+model=$models/permits.pml
+FIXED_VOTERS="-DHOSTS=3 -DEPOCHS=3 -DCHANGES=0"
+NEW_VOTERS="-DHOSTS=4 -DEPOCHS=2 -DCHANGES=2"
+SLOW_DISKS="-DHOSTS=3 -DEPOCHS=2 -DCHANGES=0 -DSLOW_DISKS"
+check "errors: 0" $SLOW_DISKS
+check "errors: 0" $FIXED_VOTERS
+check "errors: 0" $NEW_VOTERS
+for mutant in CONFIRMS_OLD_MASTER CONFIRMS_BEFORE_SYNC FORGETS_AT_RESTART USES_ONLY_OWN_TIME \
+    COUNTS_FROM_RENEWAL; do
+    check "assertion violated" $SLOW_DISKS -DMUTANT_$mutant
+done
+check "assertion violated" $NEW_VOTERS -DMUTANT_IGNORES_NEW_VOTERS
