@@ -2,6 +2,7 @@
 
     make bench-failover                       outages and idle cost, ten minutes
     make bench-failover ARGS=hangs            hangs with equal health checks, four minutes
+    make bench-failover ARGS=fences           overlaps and needless stops of self_fence, six minutes
     make bench-failover ARGS=busy             false failovers beside 16 busy loops, six minutes
     make bench-failover ARGS="loss starts"    the same with 1% packet loss, and with repeated
                                               starts of 200 processes, six minutes
@@ -33,7 +34,9 @@ Plan = dict[str, tuple[str, ...]]
 
 ALL = ("cold", "idle", *POWER_CUTS, "crash", "hang", "shutdown", "partition", "pause")
 FENCED = (*POWER_CUTS, "partition", "partition_master")
-FAST = ("supvisors-fast", "supvisors-fenced-fast")
+PARTITIONS = ("partition_in_place", "partition_frozen", "partition_killed")
+SURVIVED = ("master", "agent", "outage")
+STRESSED = ("supvisors-fast", "supvisors-fenced-fast", "supvisors-auto")
 FAST_PEERS = ("pacemaker-fast", "nomad-fast")
 PARTS: dict[str, Plan] = {
     "outages": {
@@ -47,17 +50,23 @@ PARTS: dict[str, Plan] = {
         "supvisors-fast": ALL,
         "supvisors-fenced": FENCED,
         "supvisors-fenced-fast": FENCED,
+        "supvisors-auto": POWER_CUTS,
         "supvisors-ip": (*POWER_CUTS, "shutdown"),
         "keepalived-ip": ("cold", "idle", "power_follower", "shutdown"),
         "keepalived-ip-fast": ("power_follower", "shutdown"),
     },
-    "hangs": {
-        name: ("hang",) * 5
-        for name in ("supvisors-default", "supvisors-equal", "pacemaker-equal", "nomad-equal")
+    "fences": {
+        "supvisors-fenced-stubborn": PARTITIONS * 5,
+        "supvisors-fenced-stubborn-fast": PARTITIONS * 5,
+        **{f"supvisors-auto-{fault}": (f"survive_{fault}",) * 10 for fault in SURVIVED},
+        "supvisors-auto-fast": tuple(f"survive_{fault}" for fault in SURVIVED) * 4,
     },
-    "busy": {f"{name}-busy": ("busy",) for name in FAST + FAST_PEERS},
-    "loss": {f"{name}-loss": ("loss",) for name in FAST + FAST_PEERS},
-    "starts": {f"{name}-starts": ("starts",) for name in FAST},
+    "hangs": dict.fromkeys(
+        ("supvisors-default", "supvisors-equal", "pacemaker-equal", "nomad-equal"), ("hang",) * 5
+    ),
+    "busy": {f"{name}-busy": ("busy",) for name in STRESSED + FAST_PEERS},
+    "loss": {f"{name}-loss": ("loss",) for name in STRESSED + FAST_PEERS},
+    "starts": {f"{name}-starts": ("starts",) for name in STRESSED},
 }
 OUTAGES_S = 480
 STRESS_S = 300

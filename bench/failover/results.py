@@ -51,9 +51,11 @@ TABLES = (
 RATIOS = (
     ("supvisors-fast", "pacemaker-fast", POWER_CUTS, 0.5),
     ("supvisors-fast", "nomad-fast", POWER_CUTS, 1),
+    ("supvisors-fenced", "pacemaker", POWER_CUTS, 1.1),
+    ("supvisors-fenced-fast", "pacemaker-fast", POWER_CUTS, 1),
+    ("supvisors-auto", "pacemaker", POWER_CUTS, 1.5),
     ("supvisors", "nomad", MEMORY, 1),
 )
-FENCED_OUTAGE_S = 8
 ADDRESS_DELAY_S = 0.3
 
 Samples = dict[tuple[str, Measure], list[float]]
@@ -101,8 +103,6 @@ def _goals(samples: Samples) -> Iterator[tuple[Goal, float]]:
             continue
         if measure in FALSE_ALARMS or (measure is Measure.OVERLAP and "fenced" in variants):
             yield Goal(name, 0), max(values)
-        elif measure in POWER_CUTS and variants == ["fenced", "fast"]:
-            yield Goal(name, FENCED_OUTAGE_S), medians[cluster, measure]
         elif measure is Measure.ADDRESS:
             yield Goal(name, ADDRESS_DELAY_S), max(values)
         if math.inf in values and measure not in (Measure.OVERLAP, Measure.PAUSE):

@@ -37,6 +37,10 @@ MASTER_TIMEOUT_S = 360
 OVERLAP_S = 10
 IDLE_S = 20
 PAUSES_S = (1, 2, 3, 4, 6, 10)
+#: The `self_fence` `auto` must survive this outage, and would expire within the second time.
+SHORT_OUTAGE_S = 3
+SURVIVAL_S = 11
+AGENT = "supvisors.agent"
 
 
 class SystemUnderTest:
@@ -53,6 +57,7 @@ class SystemUnderTest:
         # This client measures the service's own outage during the same fault.
         has_both = "ip" in variants and system != "keepalived"
         self._direct_client = Client(*IPS.values()) if has_both else None
+        self._on_master = itertools.cycle((True, False))
         self._system.install()
 
     def _settle(self) -> Copy:
@@ -141,15 +146,41 @@ class SystemUnderTest:
 
     def partition(self, on_master: bool = False) -> None:
         """Disconnect the service's host from the other hosts, but not from the client."""
-        host = self.place_service(on_master)
+        self._partition(self.place_service(on_master))
+
+    def _partition(self, host: Host, *daemon_signals: int) -> None:
         old, fault_s = self._client.only_copy(), time.monotonic()
         with self._lab.dropping(f"ip saddr {host.ip}", f"ip daddr {host.ip}"):
+            for number, daemon in itertools.product(daemon_signals, (AGENT, "bin/supervisord ")):
+                host.kill(number, daemon)
             self._client.gap_s(old, fault_s, TIMEOUT_S)
             poll(lambda: old not in self._client.copies(), OVERLAP_S)
             gap_s = self._client.gap_s(old, fault_s, 0)
             do_both_run = len(self._client.copies()) > 1
         self._record(Measure.PARTITION, max(gap_s, 0))
         self._record(Measure.OVERLAP, math.inf if do_both_run else max(-gap_s, 0))
+
+    def partition_in_place(self, numbers: tuple[int, ...] = ()) -> None:
+        """Disconnect the service's host, wherever it is, and send signals to both its daemons."""
+        host = self._lab.hosts[self._settle().host]
+        self._partition(host, *numbers)
+        if numbers:
+            host.power_off()
+
+    def survive(self, fault: str) -> None:
+        """Record whether a fault that a self-fenced service must survive stops it."""
+        host = self.place_service(on_master=fault != "master" and next(self._on_master))
+        old = self._client.only_copy()
+        if fault == "master":
+            self._lab.hosts[self._system.master()].power_off()
+        elif fault == "agent":
+            require("the agent runs", lambda: host.pids(AGENT))
+            host.kill(signal.SIGKILL, AGENT)
+        else:
+            with self._lab.dropping(f"ip saddr {host.ip}", f"ip daddr {host.ip}"):
+                time.sleep(SHORT_OUTAGE_S)
+        time.sleep(SURVIVAL_S)
+        self._record(Measure.RESTARTS, int(self._client.only_copy() != old))
 
     def pause(self) -> None:
         """Freeze the service's host for longer and longer, until another copy responds."""
@@ -210,5 +241,13 @@ STEPS: dict[str, Callable[[SystemUnderTest], None]] = {
     "shutdown": SystemUnderTest.shutdown,
     "partition": SystemUnderTest.partition,
     "partition_master": partial(SystemUnderTest.partition, on_master=True),
+    "partition_in_place": SystemUnderTest.partition_in_place,
+    "partition_frozen": partial(SystemUnderTest.partition_in_place, numbers=(signal.SIGSTOP,)),
+    "partition_killed": partial(
+        SystemUnderTest.partition_in_place, numbers=(signal.SIGSTOP, signal.SIGKILL)
+    ),
+    "survive_master": partial(SystemUnderTest.survive, fault="master"),
+    "survive_agent": partial(SystemUnderTest.survive, fault="agent"),
+    "survive_outage": partial(SystemUnderTest.survive, fault="outage"),
     "pause": SystemUnderTest.pause,
 }

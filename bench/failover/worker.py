@@ -21,7 +21,8 @@ REPETITIONS = 4
 def main(directory: Path, name: str, seconds: int, steps: list[str]) -> int:
     """Run one stress, or each step once and then more power cuts while there is time."""
     cluster = SystemUnderTest(directory, name)
-    cluster.place_service()
+    if "stubborn" not in name:  # such a service cannot be moved, because it never stops
+        cluster.place_service()
     if steps[0] in STRESSES:
         with cluster.counting_false_starts():
             _wait_for_other_clusters()

@@ -14,8 +14,10 @@ from bench.failover.systems.base import System
 HTTP_PORT = 65080
 FAST_OPTIONS = {"tick_period": "0.25"}
 #: The lowest values that the rules accept.
-SELF_FENCE_S = 16
-FAST_SELF_FENCE_S = 4
+SELF_FENCE_S = 7
+FAST_SELF_FENCE_S = 2
+#: The lowest value leaves no time for an overload or for lost packets.
+STRESS_SELF_FENCE_S = 4
 
 SUPERVISORD = """
 [unix_http_server]
@@ -78,16 +80,20 @@ class Supvisors(System):
 command = {self.lab.service}
 autostart = false
 {self.only("fast", "stopwaitsecs = 1")}
+{self.only("stubborn", "stopsignal = CONT", "stopwaitsecs = 3600")}
 {self.only("ip", ADDRESS)}
 {self.only("starts", BATCH)}
 """
 
     def _rules(self) -> str:
         self_fence_s = FAST_SELF_FENCE_S if "fast" in self.variants else SELF_FENCE_S
+        if {"busy", "loss", "starts"}.intersection(self.variants):
+            self_fence_s = STRESS_SELF_FENCE_S
         return f"""<root>
   <application name="web">
     <failover>together</failover>
     {self.only("fenced", f"<self_fence>{self_fence_s}</self_fence>")}
+    {self.only("auto", "<self_fence>auto</self_fence>")}
     <program name="web">
       <liveness http="http://127.0.0.1:{PORT}/" period="{self.check_period_s}"
                 timeout="{self.check_timeout_s}" failures="{self.check_failures}"/>
