@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import fields, is_dataclass
 from functools import cache
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 
@@ -55,6 +55,7 @@ from supvisors.core.protocol.messages import (
     NameResponse,
 )
 from supvisors.core.protocol.records import DesiredState
+from supvisors.domain.runs import PROGRAMS_MAX, REPORTS_MAX
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
 VERSION: Final = 5
@@ -67,6 +68,10 @@ STREAM_BYTES_MAX: Final = 1 << 20
 REQUEST_BYTES_MAX: Final = 1 << 16
 #: The size limit of a response, which is enough for a snapshot of tens of thousands of processes.
 RESPONSE_BYTES_MAX: Final = 1 << 24
+#: The most JSON objects and values in a message, which determine the cost of decoding it. Real
+#: data reaches `RESPONSE_BYTES_MAX` at about the same point.
+OBJECTS_MAX: Final = 200_000
+VALUES_MAX: Final = 1_500_000
 #: The most parts that a table message may have.
 TABLE_PARTS_MAX: Final = 10_000
 
@@ -328,6 +333,16 @@ class _Head(msgspec.Struct):
     since: int
 
 
+class _Outline(msgspec.Struct, gc=False):
+    """Any level of a snapshot message, with the entries of its lists left undecoded."""
+
+    body: _Outline | None = None
+    peer_list: _Outline | None = None
+    processes: Annotated[tuple[_Outline, ...], msgspec.Meta(max_length=PROGRAMS_MAX)] = ()
+    recent: Annotated[tuple[_Outline, ...], msgspec.Meta(max_length=PROGRAMS_MAX)] = ()
+    reports: Annotated[tuple[_Outline, ...], msgspec.Meta(max_length=REPORTS_MAX)] = ()
+
+
 _FIELDS: Final = {
     ProcessChanged: "changed",
     ReportsChanged: "reports",
@@ -377,6 +392,8 @@ class Codec:
         if len(data) > RESPONSE_BYTES_MAX:
             raise PeerMessageError("message too long", f"{len(data)} bytes")
         try:
+            if len(data) > STREAM_BYTES_MAX:
+                self._check_lengths(data)
             incoming = self._decode(data)
             self._check_version(incoming)
             return _validated(incoming.body)
@@ -385,6 +402,16 @@ class Codec:
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             self._check_head(data)
             raise PeerMessageError("invalid message format", str(error)) from None
+
+    def _check_lengths(self, data: bytes) -> None:
+        """Reject overlong lists at a small part of the cost of decoding them."""
+        if data.count(b"{") > OBJECTS_MAX or data.count(b",") > VALUES_MAX:
+            raise InvalidValueError("the message has too many entries")
+        try:
+            msgspec.json.decode(data, type=_Outline)
+        except msgspec.ValidationError as error:
+            self._check_head(data)
+            raise InvalidValueError(str(error)) from None
 
     def _check_head(self, data: bytes) -> None:
         """Raise `BusVersionError` if a message that failed to decode has another bus version."""

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from supvisors.bus.codec import CallEnvelope, HistoryReply, RecordEnvelope, SnapshotReply
+from supvisors.bus.codec import (
+    CallEnvelope,
+    Codec,
+    HistoryReply,
+    PeerMessageError,
+    RecordEnvelope,
+    SnapshotReply,
+)
 from supvisors.core.plausibility import WAIT_MAX_S
 from supvisors.core.protocol.inputs import (
     GroupAdded,
@@ -142,6 +150,27 @@ def test_list_with_too_many_programs_is_rejected(envelope: Callable[[], Any]) ->
     member.send_envelope(envelope())
     (reason,) = member.dropped
     assert reason.startswith("invalid value")
+
+
+@pytest.mark.parametrize(
+    ("field", "entry", "count"),
+    [
+        (b"processes", b'{"group":"made","name":"up","state":0}', 100_000),
+        (b"desired", b'{"name":"made"}', 250_000),
+        (b"unmet_requires", b'"a:b"', 2_000_000),
+    ],
+)
+def test_huge_list_is_rejected_before_it_is_decoded(field: bytes, entry: bytes, count: int) -> None:
+    codec = Codec()
+    data = codec.encode(SnapshotReply(1, NAME, BOOT, 0, PeerSnapshot("t", 0, ())))
+    data = data.replace(b"[]", b'[],"%s":[%s]' % (field, b",".join([entry] * count)))
+    tracemalloc.start()
+    try:
+        with pytest.raises(PeerMessageError):
+            codec.decode(data)
+        assert tracemalloc.get_traced_memory()[1] < 3 * len(data)
+    finally:
+        tracemalloc.stop()
 
 
 _ONE_MORE = ProcessInfo("one", "more", ProcessState.STOPPED)
