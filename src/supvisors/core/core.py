@@ -204,7 +204,7 @@ class Core:
         self._addresses = AddressTable(names, local)
         self._outbox = Outbox()
         self._clock = Clock()
-        self._processes = ProcessTable(self._addresses, rules)
+        self._processes = ProcessTable(self._addresses, rules, self._clock)
         self._publisher = StatusPublisher(self._processes, self._outbox)
         shared = Shared(
             self._addresses,

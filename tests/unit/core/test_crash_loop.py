@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.core.protocol.inputs import LocalTick
 from supvisors.core.state import crash_loop
 from supvisors.domain.model import ExitFacts, ProcessInfo
 from supvisors.domain.model import ProcessState as S
@@ -33,6 +34,17 @@ def test_warns_from_the_third_crash_until_the_process_stays_up(name: str, addres
     assert not loops(cluster)
     crash(cluster, name, address, 11)
     assert not loops(cluster), "a single crash after the recovery is not a loop"
+
+
+@pytest.mark.parametrize("step_s", [25, 90])
+def test_backward_clock_step_does_not_revive_the_warning(step_s: int) -> None:
+    cluster = shop()
+    cluster.seconds(100)
+    crash(cluster, TOOL, LOCAL, 2.5, times=3)
+    cluster.seconds(30)
+    wall_ms = round(1000 * (cluster.now - step_s))
+    cluster.core.handle(cluster.now, LocalTick(LOCAL, wall_ms, wall_ms))
+    assert not loops(cluster)
 
 
 def test_long_run_before_a_loop_does_not_prolong_the_warning() -> None:

@@ -7,6 +7,7 @@ warnings, such as a failover in progress; they only inform the health status and
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Final, Protocol
@@ -179,7 +180,7 @@ class ProcessDiagnosis:
             if health is None or check is None or health.state not in _UNREADY:
                 return False
             # A process that reloads is WAITING again, long after its start.
-            is_reloading = self._age_s(address, info.event_ns) > check.within_s
+            is_reloading = self._running_s(process, address) > check.within_s
             if health.state is HealthState.WAITING and is_reloading:
                 return False
         for outcome in self._views.outcomes(process.namespec):
@@ -438,7 +439,7 @@ class ProcessDiagnosis:
                 is_restarted
                 and not any(each.status.reason in RETRIES for each in own)
                 and address.state is AddressState.RUNNING
-                and crash_loop.is_looping(crashes, info, self._age_s(address, info.event_ns))
+                and crash_loop.is_looping(crashes, info, self._running_s(process, address))
             ):
                 ended = history.describe_exit(info.exit)
                 warning = Notice(
@@ -624,6 +625,14 @@ class ProcessDiagnosis:
         return (
             f"{state} for {format_duration(self._age_s(address, event_ns))}" if event_ns else state
         )
+
+    def _running_s(self, process: Process, address: Address) -> float:
+        """Return for how long a process has been RUNNING, even if its host's clock was set back."""
+        age_s = self._age_s(address, process.infos[address].event_ns)
+        if age_s < -crash_loop.RECOVERY_MIN_S:  # the step may have preceded this agent
+            return math.inf
+        now = self._clock.now
+        return max(age_s, now - self._processes.received_s.get((process, address), now))
 
     def _age_s(self, address: Address, timestamp_ns: int) -> float:
         """Return the age of a timestamp that was taken with the clock of a host."""

@@ -16,6 +16,7 @@ from functools import lru_cache
 from itertools import chain
 from operator import attrgetter
 
+from supvisors.core.clock import Clock
 from supvisors.core.protocol.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -75,7 +76,10 @@ class ProcessTable:
             table.
     """
 
-    def __init__(self, addresses: AddressTable, rules: RuleBook) -> None:
+    def __init__(
+        self, addresses: AddressTable, rules: RuleBook, clock: Clock | None = None
+    ) -> None:
+        self._clock = clock or Clock()
         self._addresses = addresses
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
@@ -91,6 +95,8 @@ class ProcessTable:
         self.conflicts: set[Process] = set()
         #: Only processes that have crashed recently have an entry.
         self.crashes: dict[tuple[Process, Address], crash_loop.Crashes] = {}
+        #: When the state was received, in monotonic time, if a warning can depend on its age.
+        self.received_s: dict[tuple[Process, Address], float] = {}
 
     def __iter__(self) -> Iterator[Process]:
         """Yield every process, by application and name."""
@@ -387,6 +393,9 @@ class ProcessTable:
             self._known[address].pop(process, None)
         else:
             self._known[address][process] = None
+        self.received_s.pop((process, address), None)
+        if info and info.state is ProcessState.RUNNING and (info.exit or process.rule.readiness):
+            self.received_s[process, address] = self._clock.now
         self.check_health(address, process)
         if process.managed:
             self._update_conflict(process)
