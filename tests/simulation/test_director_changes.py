@@ -199,7 +199,10 @@ def test_director_that_missed_two_changes_learns_them(topology: Topology) -> Non
     cluster.check("beta", "gamma", "delta", "omega")
 
 
-def test_demoted_director_discards_a_disable_that_no_master_has_received() -> None:
+@pytest.mark.parametrize("loses_master", [False, True])
+def test_demoted_director_hands_over_a_disable_that_no_master_has_received(
+    loses_master: bool,
+) -> None:
     cluster = ChangingWorld(Topology.STAR)
     assert cluster.change("alpha", "promote", "delta") == ""
     assert cluster.change("delta", "enable", "shop:db") == ""  # this one is delivered
@@ -216,10 +219,35 @@ def test_demoted_director_discards_a_disable_that_no_master_has_received() -> No
 
     cluster.wait(is_disabled)
     cluster.conditions.restore(links)
-    cluster.wait(lambda: not is_disabled())
+    if loses_master:
+        cluster.master.host.kill_agent()
+    cluster.pass_time(30.0)
+    core = cluster.master.core
+    assert core._orchestrator.desired.get("shop:db").is_disabled
+    assert is_disabled()
+    assert not core._coordinator.director_changes.accept_handover("delta"), "only once"
     entries = [each for each in cluster.outputs if isinstance(each, LogEntry)]
-    discarded = [dict(each.facts) for each in entries if each.code == "command_discarded"]
-    assert discarded == [{"command": "disable", "name": "shop:db"}]
+    assert "command_discarded" not in [each.code for each in entries]
+    assert cluster.change(cluster.master.host.address, "enable", "shop:db") == ""
+    cluster.wait(lambda: not is_disabled())
+
+
+@both
+def test_stop_survives_a_demotion_while_its_director_is_down(topology: Topology) -> None:
+    cluster = ChangingWorld(topology)
+    for name in ("alpha", "beta"):
+        cluster.hosts[name].kill_agent()
+    cluster.pass_time(20.0)
+    cluster.hosts["delta"].kill_agent()
+    cluster.begin("gamma", "stop_process", "shop:db")
+    cluster.pass_time(1.0)
+    cluster.hosts["gamma"].kill_agent()
+    for name in ("alpha", "beta", "delta"):
+        cluster.hosts[name].start_agent()
+    cluster.pass_time(40.0)
+    assert cluster.change("alpha", "demote", "gamma") == ""
+    cluster.hosts["gamma"].start_agent()
+    cluster.wait(lambda: all(run.end_s != NEVER for run in cluster.history.runs))
 
 
 def test_outdated_director_learns_the_new_directors_from_hosts_named_in_the_lease() -> None:

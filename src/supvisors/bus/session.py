@@ -539,6 +539,7 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
         case SnapshotReply(peer_list=peer_list):
             return (
                 are_plausible((*peer_list.desired, *peer_list.roster), wall_ns)
+                and are_plausible(peer_list.stops or (), wall_ns)
                 and is_plausible_timestamp(peer_list.timestamp, wall_ns)
                 and all(
                     is_plausible_timestamp(each.stopped_at, wall_ns) for each in peer_list.locations

@@ -280,7 +280,7 @@ def check_snapshot(peer_list: PeerSnapshot) -> None:
     for namespec in peer_list.unmet_requires:
         _check_namespec(namespec)
     records: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.desired)
-    for record in records:
+    for record in (*records, *(peer_list.stops or ())):
         check_record(record)
 
 

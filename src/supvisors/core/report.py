@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import stops_of
 from supvisors.core.explain.diagnosis import diagnose, why_no_master
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
@@ -218,6 +219,7 @@ class SelfReport:
         has_desired = self._directors.includes(address) and self._directors.includes(
             self._local.name
         )
+        is_member = is_ours and self._directors.is_member
         lost, silent, left_out = self._page(known, None if has_roster else had)
         return PeerSnapshot(
             known.stream.boot,
@@ -233,6 +235,7 @@ class SelfReport:
             reports=tuple(self._reports.of_host(address).values()),
             leaving=known.stream.leaving,
             reports_seq=known.stream.reports_seq,
+            stops=stops_of(address, self._orchestrator.desired) if is_member else None,
         )
 
     def _for_member(self, had: HostSets) -> PeerSnapshot | None:
@@ -246,6 +249,8 @@ class SelfReport:
         member = self._addresses.peer(had.member)
         if member is None or member.state is not AddressState.RUNNING or member.stream.boot is None:
             return None
+        if member.name in self._coordinator.director_changes.demoted:
+            return None  # it would discard the stops that it has yet to hand over
         desired = self._orchestrator.desired
         records, locations = desired.for_member(member)
         rules = self._orchestrator.rules.stored

@@ -232,8 +232,8 @@ class DesiredStates:
     def discard_undelivered(self, confirmed: Iterable[DesiredState]) -> list[Cause]:
         """As a member, drop and return the commands that this host accepted and the master lacks.
 
-        A director accepts a stop without a master. If it is demoted before it has delivered that
-        stop, no director accepts it any more, and this host must not go on enforcing it alone.
+        A demoted director can hand over only its stops, and only once. It must not go on enforcing
+        any other command alone.
 
         Args:
             confirmed: the master's records for this host; see `for_member`.
@@ -407,6 +407,17 @@ class DesiredStates:
             keys["desired", process.namespec, ""] = None
             keys["desired", process.namespec, member.name] = None
         return keys
+
+
+def stops_of(host: str, records: Iterable[DesiredState]) -> tuple[DesiredState, ...]:
+    """Return the stops, drains and disables that a host has accepted and that still apply."""
+    stops = []
+    for each in records:
+        if each.is_stopped and each.stop.accepted_by == host:
+            stops.append(DesiredState(each.name, each.address, stop=each.stop))
+        if each.is_disabled and each.disable.accepted_by == host:
+            stops.append(DesiredState(each.name, each.address, disable=each.disable))
+    return tuple(stops)
 
 
 def overridden(before: DesiredState, after: DesiredState) -> Cause | None:

@@ -185,6 +185,21 @@ class DirectorChanges:
 
     # --- operator requests on the master ---------------------------------------------------
 
+    @property
+    def demoted(self) -> tuple[str, ...]:
+        """The former directors that have yet to hand over the stops that they accepted."""
+        record = self._table.get(DIRECTORS_KEY)
+        return record.demoted if isinstance(record, DirectorRecord) else ()
+
+    def accept_handover(self, name: str) -> bool:
+        """As the master, return True once for each demotion of a host."""
+        if not self._table.is_writable or name not in self.demoted:
+            return False
+        record = self._table.get(DIRECTORS_KEY)
+        assert isinstance(record, DirectorRecord)
+        self._table.write(replace(record, demoted=tuple(n for n in record.demoted if n != name)))
+        return True
+
     def force(self) -> None:
         """Schedule the local list of eligible masters to overwrite the cluster's stored list.
 
@@ -296,7 +311,9 @@ class DirectorChanges:
         stored = self._table.get(DIRECTORS_KEY)
         latest = stored.stamp if isinstance(stored, DirectorRecord) else 0
         stamp = max(self._clock.wall_ns, latest + 1, self._directors.stamp + 1)
-        self._table.write(DirectorRecord(stamp, tuple(directors)))
+        former = {*self.demoted, *self._directors.names} - {each.name for each in directors}
+        demoted = sorted(filter(self._addresses.get, former)) if directors else ()
+        self._table.write(DirectorRecord(stamp, tuple(directors), tuple(demoted)))
 
     def _names(self, hosts: AddressSet) -> str:
         return ", ".join(host.name for host in self._addresses.of(hosts)[:NAMES_MAX])

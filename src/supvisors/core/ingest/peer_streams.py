@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.cluster.desired_state import DesiredStates, stops_of
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
@@ -72,6 +72,8 @@ class PeerStreams:
             has_members=coordinator.directors.has_members,
         )
         self._directors = coordinator.directors
+        self._director_changes = coordinator.director_changes
+        self._table = coordinator.table
         self._roster = coordinator.roster
         self._enrolment = coordinator.enrolment
         #: The directors whose rosters may have entries that the local one lacks.
@@ -133,6 +135,9 @@ class PeerStreams:
         self._paged = AddressSet.of(
             peer for peer in self._addresses.of(self._paged) if peer.is_followed
         )
+        if self._table.is_writable:  # a snapshot may have arrived before this agent was the master
+            demoted = self._addresses.set_of(self._director_changes.demoted)
+            self._awaited |= demoted & self._membership.usable
         self._lists.advance()
         due = self._membership.relayed | self._paged | self._ahead | self._awaited
         for peer in self._addresses.of(due):
@@ -171,6 +176,11 @@ class PeerStreams:
             return NO_ADDRESSES
         return (known & self._losses.unlisted) - self._asked_about.get(peer, NO_ADDRESSES)
 
+    def _merge_desired(self, peer: Address, snapshot: PeerSnapshot) -> None:
+        self._desired.merge(snapshot.desired)
+        if snapshot.stops is not None and self._director_changes.accept_handover(peer.name):
+            self._desired.merge(stops_of(peer.name, snapshot.stops))
+
     def _on_snapshot(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
         """Apply a peer's snapshot: its processes, the host list, desired state and lost hosts."""
         if peer.state in ISOLATED_STATES:
@@ -186,7 +196,7 @@ class PeerStreams:
         self._enrolment.merge(snapshot.roster)
         if self._addresses.get(peer.name) is None:  # it has removed itself
             return
-        self._desired.merge(snapshot.desired)
+        self._merge_desired(peer, snapshot)
         self._catch_up(peer, snapshot.recent)
         is_same_incarnation = peer.stream.boot == snapshot.tap_boot
         peer.stream.boot = snapshot.tap_boot

@@ -281,6 +281,7 @@ class PeerSnapshot:
         rules: for a member, the master's stored rules if the member has others.
         unmet_requires: for a member, those of its programs with a liveness check or a memory limit
             whose `requires` is unmet.
+        stops: from a member, the stops that it accepted while it was a director; otherwise None.
     """
 
     tap_boot: str
@@ -300,6 +301,7 @@ class PeerSnapshot:
     reports_seq: int = 0
     rules: RulesRecord | None = None
     unmet_requires: tuple[str, ...] = ()
+    stops: tuple[DesiredState, ...] | None = None
 
 
 @immutable

@@ -565,10 +565,13 @@ class DirectorRecord:
     Attributes:
         stamp: a timestamp above that of the previous record.
         directors: empty if the cluster has been a mesh since, so that the option applies again.
+        demoted: the former directors that have yet to hand over their stops. It shrinks without a
+            new `stamp`, so only the value in the table is valid.
     """
 
     stamp: Count
     directors: tuple[Director, ...]
+    demoted: tuple[Name, ...] = ()
 
     @property
     def key(self) -> Key:
