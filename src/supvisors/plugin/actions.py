@@ -19,6 +19,7 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 from supvisors.domain.runs import COMMAND_TIMEOUT_S, CheckOutcome, RunCommand
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.config_hook import (
+    allows_root,
     check_command,
     process_num_of,
     section_of,
@@ -232,6 +233,9 @@ class SupervisorActions:
         if commands:
             facts["directory"] = config.directory or working_directory() or "/"
             facts["environment"] = _environment(hooks)
+            facts["root_commands"] = [name for name in sections if allows_root(sections[name])]
+            groups = self._supervisord.options.process_group_configs
+            facts["has_other_users"] = any(c.uid for each in groups for c in each.process_configs)
         if hooks.notify is not None:
             facts |= hooks.notify.describe()
         return json.dumps(facts)

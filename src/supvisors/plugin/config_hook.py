@@ -23,7 +23,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from supervisor.datatypes import name_to_uid
+from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
 from supervisor.options import ProcessConfig, ServerOptions
 
 from supvisors.plugin.guard import Guard
@@ -325,6 +325,11 @@ def check_command(sections: Mapping[str, ExpandedOptions], name: str) -> tuple[l
     except ValueError:
         return [], "the command has invalid quoting"
     return argv, "" if argv else "the option command is missing or empty"
+
+
+def allows_root(section: ExpandedOptions) -> bool:
+    """Return whether the section of a check allows its command to run as root."""
+    return section.options.get("allow_root", "").strip().lower() in TRUTHY_STRINGS
 
 
 def loads_plugin(parser: Any) -> bool:

@@ -78,6 +78,10 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
             '<header name="Authorization">HIDDEN</header></readiness>',
             SLEEP,
         ),
+        "root": (
+            '<readiness exec="root"/><liveness exec="root" period="1" failures="1"/>',
+            f"{SLEEP}\n[supvisors_check:root]\ncommand = touch %(here)s/root.ran",
+        ),
         "reread": ('<readiness exec="added" within="1"/>', SLEEP),
     }
     with running_shop(tmp_path_factory.mktemp("checks"), programs) as made:
@@ -108,6 +112,21 @@ def test_duration_of_a_failed_attempt_is_part_of_the_period(shop: Shop) -> None:
     shop.stop("stuck")
     first_s, second_s = (float(line.split()[0]) for line in shop.tries("stuck")[:2])
     assert second_s - first_s < 5.5
+
+
+@pytest.mark.needs("root")
+def test_check_is_skipped_without_harm_until_its_section_allows_root(shop: Shop) -> None:
+    shop.start("root")
+    shop.wait("root", "READY")
+    pid = shop.pid("root")
+    assert not shop.file("root.ran").exists()
+    wait_for(lambda: shop.warnings().count("allow_root = true") == 2, shop.warnings, every_s=0.1)
+    conf = shop.host.conf
+    conf.write_text(conf.read_text().replace("check:root]", "check:root]\nallow_root = true"))
+    shop.host.rpc().supervisor.reloadConfig()
+    wait_for(shop.file("root.ran").exists)
+    assert shop.pid("root") == pid
+    shop.stop("root")
 
 
 def test_the_path_query_and_headers_of_a_request_are_not_published(shop: Shop) -> None:
@@ -159,7 +178,7 @@ def test_reread_supplies_a_missing_command_and_the_late_process_becomes_ready(sh
     wait_for(lambda: "[supvisors_check:added] is missing" in shop.warnings(), every_s=0.1)
     wait_for(lambda: "'supervisorctl tail supvisors' on alpha" in shop.warnings(), every_s=0.1)
     with shop.host.conf.open("a") as conf:
-        conf.write("[supvisors_check:added]\ncommand = true\n")
+        conf.write("[supvisors_check:added]\ncommand = true\nallow_root = true\n")
     assert shop.host.rpc().supervisor.reloadConfig() == [[[], [], []]]
     shop.wait("reread", "READY")
     wait_for(lambda: "shop:reread" not in shop.warnings(), every_s=0.1)

@@ -53,16 +53,22 @@ time.sleep(1000)
 """
 COMMANDS: Final = """
 [supvisors_check:switch]
+allow_root = true
 command = %(here)s/switch
 [supvisors_check:hang]
+allow_root = true
 command = sh -c 'echo $$ >> %(here)s/hostile.pids; exec sleep 1000'
 [supvisors_check:stuck]
+allow_root = true
 command = sh -c 'cat /proc/uptime >> %(here)s/stuck.tries; exec sleep 1000'
 [supvisors_check:flood]
+allow_root = true
 command = yes secret
 [supvisors_check:fork]
+allow_root = true
 command = bash -c 'set -m; sleep 1000 & echo $! >> %(here)s/hostile.pids; exit 1'
 [supvisors_check:broken]
+allow_root = true
 command = %(here)s/hog.py
 """
 LIVENESS: Final = '<liveness exec="switch" period="1" failures="1" within="1"/>'

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -72,3 +73,26 @@ def test_missing_command_is_reported_at_its_line_together_with_invalid_rules(
     errors = examine_section(supervisor_conf.read(str(conf))).faults
     assert [each.line for each in errors] == [2, 3, 4, 4]
     assert "[supvisors_check:ping] is missing" in str(errors[1])
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(
+    ("lines", "is_skipped"),
+    [
+        ("command = true", False),
+        ("command = true\n[program:web]\ncommand = true\nuser = nobody", True),
+        ("command = sh -c 'exec %(here)s/script'", True),
+        ("command = sh %(here)s/script\nallow_root = true", False),
+    ],
+)
+def test_check_as_root_needs_allow_root_if_another_user_is_involved(
+    tmp_path: Path, lines: str, is_skipped: bool
+) -> None:
+    shutil.chown(write(tmp_path, "", "script"), "nobody")
+    text = f'<root><application name="db"><program name="db">{EXEC}</program></application></root>'
+    options = f"[supvisors]\nrules_file = {write(tmp_path, text, 'rules.xml')}\n"
+    program = "[program:db]\ncommand = sleep 1\ndirectory = /\n"
+    conf = write(tmp_path, f"{BASE}{options}{program}{SECTION}{lines}\n")
+    found = examine_section(supervisor_conf.read(str(conf)))
+    assert not found.faults
+    assert any("allow_root = true" in each.hint for each in found.warnings) == is_skipped

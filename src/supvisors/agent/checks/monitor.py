@@ -14,10 +14,13 @@ import asyncio
 import contextlib
 import json
 import math
+import os
 import re
+import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
@@ -46,6 +49,7 @@ from supvisors.daemon.tasks import start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, hide_url_secrets
+from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
 
 #: The limit on concurrent attempts of one check, for all processes of a program together.
@@ -85,6 +89,10 @@ def now_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
+class _RootNotAllowedError(AttemptError):
+    """A command was skipped, because it must not run as root."""
+
+
 class ExecutionFacts(msgspec.Struct):
     """The plugin's facts about a process; see `_describe_execution` in `plugin/actions.py`."""
 
@@ -99,6 +107,8 @@ class ExecutionFacts(msgspec.Struct):
     is_adopted: bool
     directory: str = "/"
     environment: dict[str, str] = {}
+    root_commands: list[str] = []
+    has_other_users: bool = False
     watchdog_s: float = 0.0
     pinged_s: float = 0.0
     paused_s: float = 0.0
@@ -157,6 +167,7 @@ class Monitor:
         self._readiness_failure = "no attempt has finished yet", ""
         self._readiness_tried_s = 0.0
         self._command_results: dict[str, str] = {}
+        self._root_problems: dict[object, asyncio.Future[str]] = {}
         #: By channel, the offset and file ID to read next, and the end of the text before them.
         self._log_positions: dict[str, tuple[int, int, str]] = {}
         self._tasks = {"begin": start_task(self._begin())}
@@ -256,6 +267,10 @@ class Monitor:
             hint = ""
             try:
                 failure = await self._attempt("readiness", check)
+            except _RootNotAllowedError:
+                # The process must not be held down. The new key keeps the warning after this task.
+                self.warnings["skipped"] = self.warnings.pop("readiness")
+                failure = ""
             except AttemptError as error:
                 failure = error.notice.title
                 hint = error.notice.hint
@@ -484,6 +499,8 @@ class Monitor:
     async def _run_command(self, name: str, output: bytearray) -> str:
         facts = self._facts
         argv, problem = facts.commands[name]
+        if argv and facts.uid == os.geteuid() == 0 and name not in facts.root_commands:
+            await self._confirm_root(name, argv)
         variables = facts.environment | {
             "SUPVISORS_PROCESS": self._namespec,
             "SUPVISORS_PROCESS_NUM": str(facts.process_num),
@@ -498,6 +515,29 @@ class Monitor:
             problem,
             f"set a valid command in [supvisors_check:{name}], then run 'supervisorctl reread'",
         )
+
+    async def _confirm_root(self, name: str, argv: list[str]) -> None:
+        """Raise `AttemptError` unless root may run a command. Its files may be on a hung disk."""
+        facts = self._facts
+        path = facts.environment.get("PATH", os.defpath)
+        key = (*argv, facts.has_other_users)
+        if key not in self._root_problems:
+            result = Future[str]()
+
+            def examine() -> None:
+                result.set_result(
+                    why_not_as_root(
+                        argv, facts.directory, path, has_other_users=facts.has_other_users
+                    )
+                )
+
+            try:
+                threading.Thread(target=examine, daemon=True).start()
+            except RuntimeError as error:
+                raise AttemptError(str(error), "raise the host's task limit") from error
+            self._root_problems[key] = asyncio.wrap_future(result)
+        if why := await asyncio.shield(self._root_problems[key]):
+            raise _RootNotAllowedError(why, ROOT_HINT.format(name))
 
     async def _search_logs(self, text: str) -> str:
         """Search the output that was written since the last attempt.

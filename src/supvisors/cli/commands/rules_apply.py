@@ -9,11 +9,13 @@ from typing import Annotated, Final
 import typer
 
 from supvisors.api.results import RulesBody
+from supvisors.cli.errors import print_notice
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import ConfOption
+from supvisors.cli.setup.health_checks import check_command_warnings
 from supvisors.cli.setup.section import check_rules_files, settings_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.progress import waiting_for
@@ -112,6 +114,8 @@ def _read_valid(files: list[str], reading: ParsedConf | None) -> str:
     if found.rules is None:
         invalid = ConfigError(found.faults)
         raise CommandError(f"the rules were not changed, because they are invalid: {invalid}")
+    for warning in check_command_warnings(reading, found.rules) if reading else ():
+        print_notice(f"warning: {warning}")
     return in_xml(found.rules.text.decode())  # XML-RPC cannot carry all characters of a comment
 
 

@@ -12,7 +12,8 @@ from supvisors.cli.setup.places import problem_at, value_of
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.domain.model import Check, CheckKind, namespec
-from supvisors.plugin.config_hook import CHECK_PREFIX, check_command
+from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
+from supvisors.plugin.config_hook import CHECK_PREFIX, allows_root, check_command
 from supvisors.rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, join
 
@@ -60,9 +61,9 @@ def _problem(reading: ParsedConf, process: str, check: Check) -> tuple[str, str]
 
 def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     """Yield the warnings about `[supvisors_check:NAME]` sections."""
-    hint = "Remove it. The only option is command; period and timeout belong in the rules"
+    hint = "Remove it. The options are command and allow_root; all times belong in the rules"
     for name, section in reading.checks.items():
-        for option in (each for each in section.options if each != "command"):
+        for option in (each for each in section.options if each not in ("command", "allow_root")):
             problem = "this unknown option is ignored"
             yield problem_at(reading, CHECK_PREFIX + name, option, problem, hint)
     found: dict[tuple[str, str, str], str] = {}
@@ -71,7 +72,7 @@ def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator
         for check in filter(None, (rule.readiness, rule.liveness)):
             argv, _ = check_command(reading.checks, check.target)
             if check.kind is CheckKind.EXEC and argv:
-                for problem, hint in _command_problems(reading, argv, config):
+                for problem, hint in _command_problems(reading, check.target, argv, config):
                     found.setdefault((check.target, problem, hint), process)
     for (name, problem, hint), process in found.items():
         text = f"the check of {process} {problem}"
@@ -79,7 +80,7 @@ def check_command_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator
 
 
 def _command_problems(
-    reading: ParsedConf, argv: list[str], config: Any
+    reading: ParsedConf, name: str, argv: list[str], config: Any
 ) -> Iterator[tuple[str, str]]:
     """Yield each problem of a command, and its hint, for a program's `ProcessConfig`."""
     inherited = config.options.environ_expansions.get("ENV_PATH", os.defpath)
@@ -103,6 +104,10 @@ def _command_problems(
             "type of check",
         )
     is_root = not config.uid and value_of(reading, "supervisord", "user") in ("", "root", "0")
+    if is_root and not agent_uid and os.geteuid() == 0 and not allows_root(reading.checks[name]):
+        has_other_users = any(each.uid for each in reading.configs.values())
+        if why := why_not_as_root(argv, directory, path, has_other_users=has_other_users):
+            yield f"is skipped: {why}", f"To fix that, {ROOT_HINT.format(name)}"
     is_dropped = _CHANGES_USER.search(config.command) and not _CHANGES_USER.search(f"{argv[0]} ")
     if is_root and is_dropped:
         yield (

@@ -94,7 +94,12 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
     )
     stored = stored_rules(usable.state_dir)
     rules_findings = RulesFindings(
-        None, (), tuple(floating_ip_warnings(reading, stored or ClusterRules()))
+        None,
+        (),
+        (
+            *check_command_warnings(reading, stored or ClusterRules()),
+            *floating_ip_warnings(reading, stored or ClusterRules()),
+        ),
     )
     if usable.has_rules_files:
         try:
@@ -301,7 +306,10 @@ def check_rules_files(
             *health_check_errors(reading, rules),
         )
         warnings += in_file_order((*mismatches, *found.warnings))
-        warnings += (*_autostarted(reading, rules), *check_command_warnings(reading, rules))
+        warnings += (
+            *_autostarted(reading, rules),
+            *check_command_warnings(reading, stored or rules),
+        )
         warnings += tuple(floating_ip_warnings(reading, stored or rules))
     return RulesFindings(None if errors else rules, errors, warnings)
 
