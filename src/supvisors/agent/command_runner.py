@@ -111,9 +111,7 @@ class CommandRunner:
 
     def _attempt(self, call: Invocation, received_s: float, received_ns: int) -> None:
         call = replace(call, repeat=partial(self._repeat, call, received_s, received_ns))
-        context = self._context()
-        if call.console:
-            context = replace(context, console=call.console)
+        context = replace(self._context(), console=call.console, role=call.role)
         try:
             result = handlers.perform(context, call.method, call.params)
             if isinstance(result, handlers.Verified):

@@ -49,6 +49,7 @@ class HttpSettings:
     names: tuple[str, ...]
     path: str
     anonymous: bool
+    user: str | None = None
     own_names: tuple[str, ...] = ()
 
     @property
@@ -162,6 +163,13 @@ HTTP_OPTIONS: Final = (
         "Role of a loopback client without a token.",
         default_text="watch",
         details="With `none`, such a client needs a token too.",
+    ),
+    Option(
+        "http_user",
+        OptionKind(str, "the name of a user on this host", "nobody"),
+        None,
+        "User to which the HTTP server changes if it is started as root.",
+        details="See [The server's user](http-server.md#the-servers-user).",
     ),
 )
 

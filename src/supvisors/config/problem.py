@@ -66,6 +66,9 @@ class ConfigError(Exception):
         self.problems = problems
         self.warnings = warnings
 
+    def __reduce__(self) -> tuple[object, ...]:
+        return ConfigError, (self.problems, self.warnings)
+
     @property
     def is_temporary(self) -> bool:
         """Whether a retry can succeed without a change of the configuration."""

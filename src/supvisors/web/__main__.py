@@ -49,20 +49,24 @@ def main() -> int:
     section, hooks = startup.read_sections(json.loads(zlib.decompress(bytes.fromhex(options))))
     try:
         settings = startup.read_http(section)
+        user = startup.find_user(section, settings)
         port = startup.try_open_port(section, settings)
+
+        from supvisors.web.server import HttpServer
+
+        os.nice(NICENESS)
+        with contextlib.suppress(OSError):  # a container may forbid it
+            Path("/proc/self/oom_score_adj").write_text(OOM_SCORE_ADJUSTMENT)
+        server = HttpServer(section, settings, hooks, control_socket_path, log)
+        if user is not None:
+            server.become(user, port)
     except ConfigError as error:
         text = " ".join(map(str, error.problems))
         log.write("critical", "invalid configuration", [("reason", text)])
         error_file = os.path.join(os.path.dirname(control_socket_path), CONFIG_ERROR_NAME)
         write_file(locate(error_file), f"{os.getpid()} {text}".encode())
         return EXIT_CONFIG_ERROR
-
-    from supvisors.web.server import HttpServer
-
-    os.nice(NICENESS)
-    with contextlib.suppress(OSError):  # a container may forbid it
-        Path("/proc/self/oom_score_adj").write_text(OOM_SCORE_ADJUSTMENT)
-    asyncio.run(HttpServer(section, settings, hooks, control_socket_path, log).serve(port, parent))
+    asyncio.run(server.serve(port, parent))
     return 0
 
 

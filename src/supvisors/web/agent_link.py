@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import socket
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
@@ -25,6 +26,7 @@ from supvisors.api.roles import Role
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.supervision.run_directory import locate
+from supvisors.web.privileges import Privileges
 from supvisors.web.problems import NO_ANSWER, HttpError
 
 #: Timeouts for the agent to start a call, to finish it, and to finish a call that waits for
@@ -56,8 +58,9 @@ class AgentLink:
         on_summary: Callable[[SummaryUpdate | None], None],
         handle_request: Callable[[ControlRequest], Awaitable[object]],
         log: Log,
+        privileges: Privileges,
     ) -> None:
-        self._path = path
+        self._connect = privileges.keep(lambda _: _connect(path))
         self._on_summary = on_summary
         self._handle_request = handle_request
         self._log = log
@@ -72,7 +75,7 @@ class AgentLink:
             while True:
                 try:
                     reader, self._writer = await asyncio.open_unix_connection(
-                        locate(self._path), limit=LINE_BYTES_MAX
+                        sock=self._connect(b""), limit=LINE_BYTES_MAX
                     )
                     await self._read_messages(reader, self._writer, handlers)
                 except (OSError, asyncio.IncompleteReadError, msgspec.DecodeError) as error:
@@ -178,6 +181,13 @@ def _no_response(number: int) -> ControlResponse:
         "'supvisors status' before you retry"
     )
     return ControlResponse(number, fault=NO_ANSWER, text=text)
+
+
+def _connect(path: str) -> socket.socket:
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.setblocking(False)
+        connection.connect(locate(path))
+        return connection.dup()
 
 
 def _send(writer: asyncio.StreamWriter, line: control_socket.ControlMessage) -> None:

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import importlib
 import os
+import pwd
 import signal
 import socket
 from collections import Counter
@@ -33,6 +35,7 @@ from supvisors.web.http.access import AccessControl
 from supvisors.web.http.app import Handler, HttpApp, HttpRoute
 from supvisors.web.http.certificate import Certificate
 from supvisors.web.http.listener import HttpListener
+from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.events import EventRoutes
 from supvisors.web.routes.gateway import CommandGateway
@@ -42,12 +45,18 @@ from supvisors.web.routes.rest import RestRoutes
 from supvisors.web.routes.service import ServiceRoutes, asset_routes
 from supvisors.web.routes.streaming import StreamSender, race
 from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES
-from supvisors.web.startup import ConfSection, HookConfigs, load_tls, open_port
+from supvisors.web.startup import ConfSection, HookConfigs, open_port
 
 TICK_S: Final = 1.0
 #: At shutdown, the time to receive the last events, and again to send the `end` messages.
 SHUTDOWN_GRACE_S: Final = 0.1
 SHUTDOWN_STEPS: Final = 20
+#: The modules that are otherwise imported on first use, when `http_user` may not read their files.
+LATE_IMPORTS: Final = (
+    "concurrent.futures.thread",
+    "encodings.idna",
+    "prometheus_client.core",
+)
 
 
 class HttpServer:
@@ -71,17 +80,39 @@ class HttpServer:
         self._settings = settings
         self._log = log
         self._section = section
-        self._certificate: Certificate | None = None  # until the server listens
+        privileges = Privileges()
+        self._privileges = privileges
+        self._certificate = Certificate(section, settings, privileges, log)
+        self._open_port = privileges.keep(lambda _: open_port(section, settings))
+        self._assets = asset_routes(privileges)
         self._retry = Retry("the HTTP server is not listening", log)
         feed = Feed(log, self._observe)
         self._feed = feed
-        self._agent = AgentLink(control_socket_path, feed.handle_summary, self._handle_request, log)
-        self._hooks = HookDispatcher(hooks, feed, state_dir, log)
+        self._agent = AgentLink(
+            control_socket_path, feed.handle_summary, self._handle_request, log, privileges
+        )
+        self._hooks = HookDispatcher(hooks, feed, state_dir, log, privileges)
         self._statistics = StatisticsHistory(self._agent, feed)
-        self._access = AccessControl(settings, TokenStore(state_dir) if state_dir else None, log)
+        verify = privileges.keep(lambda token: TokenStore(state_dir or "").verify(token.decode()))
+        self._access = AccessControl(settings, verify if state_dir else None, log)
         self._sender = StreamSender(self._access, log)
         self._dropped_connections: Counter[str] = Counter()
         self._stop_requested = asyncio.Event()
+
+    def become(self, user: pwd.struct_passwd, port: socket.socket | None) -> None:
+        """Give up the rights of root before `serve`; raise `ConfigError` if that is forbidden."""
+        for module in LATE_IMPORTS:
+            importlib.import_module(module)
+        gc.freeze()  # a collection would copy the pages that the helper shares
+        try:
+            self._privileges.drop(user, port)
+        except BlockingIOError:  # a limit on tasks may pass, so supervisord has to retry
+            raise
+        except OSError as error:
+            problem = f"the HTTP server cannot change to this user ({error.strerror})"
+            hint = "Give supervisord the capabilities SETUID and SETGID, or remove the option"
+            raise self._section.error("http_user", problem, hint) from error
+        self._log.write("info", "changed the user", [("user", user.pw_name)])
 
     async def serve(self, port: socket.socket | None, supervisord_pid: int) -> None:
         """Serve until SIGTERM or SIGINT arrives, or until supervisord has exited.
@@ -106,13 +137,10 @@ class HttpServer:
         self._feed.close()
 
     async def _listen(self, port: socket.socket | None) -> None:
-        section = self._section
         settings = self._settings
-        tls, listening = await self._retry.run(
-            lambda: (load_tls(section, settings), port or open_port(section, settings))
-        )
-        certificate = Certificate(section, settings, tls, self._log)
-        self._certificate = certificate
+        certificate = self._certificate
+        await self._retry.run(certificate.load)
+        listening = await self._retry.run(lambda: port or self._open_port(b""))
         listener = HttpListener(
             self._app(), lambda: certificate.context, settings.proxy, self._dropped_connections
         )
@@ -143,7 +171,7 @@ class HttpServer:
         routes = [
             *(HttpRoute(r.method, r.path, r.role, handlers[r.name]) for r in OTHER_ROUTES),
             *RestRoutes(gateway, agent, feed.ring, sender).routes(),
-            *asset_routes(),
+            *self._assets,
         ]
         live = WebSocketRoute(LIVE_PATH, LiveRoute(feed, agent, gateway, access, sender).serve)
         return HttpApp(routes, live, self._settings, access, self._log)
@@ -189,12 +217,13 @@ class HttpServer:
             if os.getppid() != supervisord_pid:
                 self._log.write("critical", "supervisord has exited; stopping the HTTP server")
                 self._stop_requested.set()
+            if self._privileges.has_lost_helper():
+                self._log.write("critical", "the helper has exited; restarting the HTTP server")
+                return
             self._feed.tick()
             self._hooks.observe(self._feed.summary)
-            warnings = self._retry.warnings
-            if self._certificate is not None:
-                self._certificate.refresh()
-                warnings = self._certificate.warnings
+            self._certificate.refresh()
+            warnings = self._retry.warnings or self._certificate.warnings
             self._agent.warn((*warnings, *self._hooks.warnings()))
 
     async def _wait_for_stop(self) -> None:

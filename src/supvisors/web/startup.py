@@ -8,12 +8,15 @@ from __future__ import annotations
 import errno
 import importlib.util
 import os
+import pwd
 import shutil
 import socket
 import ssl
 import stat
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final
 
 from supvisors.config import ConfigError, ConfigProblem, Where, locate_in_files
@@ -27,6 +30,7 @@ from supvisors.files.reading import opened
 LIBRARIES: Final = ("starlette", "uvicorn", "h11", "wsproto", "prometheus_client")
 BACKLOG: Final = 1024
 SECRET_BYTES_MAX: Final = 4096
+PEM_BYTES_MAX: Final = 1024 * 1024
 
 
 @dataclass(frozen=True)
@@ -86,26 +90,59 @@ def read_http(section: ConfSection) -> HttpSettings:
     return replace(settings, own_names=own_names())
 
 
+def find_user(section: ConfSection, settings: HttpSettings) -> pwd.struct_passwd | None:
+    """Return the user to change to, if any; raise `ConfigError` if that user is unknown."""
+    try:
+        return pwd.getpwnam(settings.user) if settings.user and os.geteuid() == 0 else None
+    except (KeyError, ValueError):
+        hint = "Create the user, or name another one"
+        raise section.error("http_user", "this user does not exist", hint) from None
+
+
 def missing_libraries() -> list[str]:
     """Return the modules of the `http` extra that are not installed."""
     return [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
 
 
-def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | None:
-    """Return an SSL context for TLS 1.2 and later, or None if no certificate is configured.
+def read_tls(section: ConfSection, settings: HttpSettings) -> tuple[bytes, bytes] | None:
+    """Return the certificate and its key, or None if no certificate is configured.
 
     Raises:
-        ConfigError: a file cannot be read, other users can read the key, or the key does not match
-            the certificate.
+        ConfigError: a file cannot be read, or other users can read the key.
     """
     if settings.certificate is None:
         return None
-    _read_file(section, "http_certificate", is_secret=False)
-    _read_file(section, "http_key", is_secret=True)
+    read = partial(_read_file, section, bytes_max=PEM_BYTES_MAX)
+    return read("http_certificate", is_secret=False), read("http_key", is_secret=True)
+
+
+@contextmanager
+def _in_memory(content: bytes) -> Iterator[str]:
+    """Yield a path with this content, because `ssl` loads certificates only from paths."""
+    with open(os.memfd_create("pem"), "wb", buffering=0) as file:
+        file.write(content)
+        yield f"/proc/self/fd/{file.fileno()}"
+
+
+def load_tls(
+    section: ConfSection, settings: HttpSettings, files: tuple[bytes, bytes] | None = None
+) -> ssl.SSLContext | None:
+    """Return an SSL context for TLS 1.2 and later, or None if no certificate is configured.
+
+    Args:
+        files: the result of `read_tls`, if the caller already has it.
+
+    Raises:
+        ConfigError: as for `read_tls`, or the key does not match the certificate.
+    """
+    files = files or read_tls(section, settings)
+    if files is None:
+        return None
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
-        context.load_cert_chain(settings.certificate, settings.key, password=b"")
+        with _in_memory(files[0]) as certificate, _in_memory(files[1]) as key:
+            context.load_cert_chain(certificate, key, password=b"")
     except OSError as error:
         why = getattr(error, "reason", None) or "not in PEM format"
         problem = f"cannot load the certificate with http_key = {settings.key} ({why})"
@@ -168,12 +205,14 @@ def _read_hook(section: ConfSection) -> tuple[HookSettings, bytes]:
     return hook, _read_file(section, "secret_file", is_secret=True) if hook.secret_file else b""
 
 
-def _read_file(section: ConfSection, option: str, *, is_secret: bool) -> bytes:
+def _read_file(
+    section: ConfSection, option: str, *, is_secret: bool, bytes_max: int = SECRET_BYTES_MAX
+) -> bytes:
     path = section.options[option].strip()
     try:
         with opened(path) as stream:
             mode = os.fstat(stream.fileno()).st_mode
-            data = stream.read(SECRET_BYTES_MAX).strip()
+            data = stream.read(bytes_max).strip()
     except OSError as error:
         hint = "Specify a file that the agent's user can read"
         problem = f"the file cannot be read ({error.strerror})"

@@ -97,6 +97,8 @@ def test_join_and_a_second_init_serve_the_web_ui_on_the_network(host: LiveHost) 
         url = urlsplit(link)
         assert (url.scheme, url.hostname) == ("https", socket.gethostname().lower())
         options = supervisor_conf.read(str(other.conf)).collected.options
+        server = other.info("supvisors_http")["pid"]
+        assert "Uid:\t0\t" not in Path(f"/proc/{server}/status").read_text()
         assert os.stat(options["http_key"]).st_mode & 0o777 == 0o600
         context = ssl.create_default_context(cafile=options["http_certificate"])
         with socket.create_connection(("127.0.0.2", url.port or 0)) as plain:

@@ -16,6 +16,7 @@ from starlette.requests import Request
 
 from supvisors.agent.forked import WAITING_MAX
 from supvisors.web import limits
+from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.service import asset_routes
 from tests.support.live.harness import descriptors, wait_for
@@ -77,7 +78,9 @@ def test_an_asset_that_is_a_link_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "index.html").symlink_to(__file__)
 
     async def get() -> None:
-        await asset_routes(str(tmp_path))[0].handle(Request({"type": "http", "headers": []}))
+        await asset_routes(Privileges(), str(tmp_path))[0].handle(
+            Request({"type": "http", "headers": []})
+        )
 
     with pytest.raises(HttpError, match="refusing to follow a symbolic link") as refused:
         asyncio.run(get())

@@ -36,7 +36,8 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Host, An
     with hosted(tmp_path_factory.mktemp("secrets")) as host:
         host.write(sections)
         host.start()
-        assert host.alice.post("processes/shell/start", {"args": SECRET}).json["done"]
+        admin = host.caller("ada", Role.ADMIN)
+        assert admin.post("processes/shell/start", {"args": SECRET}).json["done"]
         for name in BROKEN_COMMANDS:
             wait_for(lambda: host.alice.get(f"processes/{name}").json[0]["statename"] == "FATAL")  # noqa: B023
             host.alice.post(f"processes/{name}/start")

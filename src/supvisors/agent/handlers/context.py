@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Generic, Protocol, TypeVar, overload
 
 from supvisors.api.results import ClusterBody, ControlBody
+from supvisors.api.roles import Role
 from supvisors.core import ClusterView
 from supvisors.core.explain.dry_run import SnapshotSource
 from supvisors.core.operators.backups import RestorePlan
@@ -130,6 +131,7 @@ class CommandContext:
         cluster: this agent's topology, role and NATS server; None in a mesh.
         preview_removal: returns, for each given host, whether it can be removed safely.
         console: the member that has relayed the call, or '' for a local caller.
+        role: the caller's role. Only HTTP callers can have `operate`.
         availability: see `Availability.of`.
         why_application: returns the status of each process of an application, by namespec.
     """
@@ -149,6 +151,7 @@ class CommandContext:
     preview_removal: Callable[[Sequence[str]], Sequence[RemovalPreview]] | None = None
     backups: BackupFiles | None = None
     console: str = ""
+    role: Role = Role.ADMIN
     availability: Callable[[str, int], Mapping[int, Durations] | None] = lambda _name, _now_ms: None
     why_application: Callable[[str], Mapping[str, SlotStatus | None]] = lambda _name: {}
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
+from supvisors.api.roles import Role
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
@@ -88,7 +89,9 @@ def start_any_process(
             "BAD_ARGUMENTS", rejections.bad_pattern(pattern, error)
         ) from None
     _check_start(context)
-    keeps = _keeps_args(context, list(filter(matches, _names(context.view.processes))), extra_args)
+    candidates = list(filter(matches, _names(context.view.processes)))
+    _check_role(context, candidates, extra_args)
+    keeps = _keeps_args(context, candidates, extra_args)
     request = Request(
         "start_any_process",
         strategy=chosen,
@@ -387,9 +390,22 @@ def _check_args(
     except ValueError as error:
         text = f"the extra arguments are invalid ({error}). Hint: quote them as for a shell"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text) from None
+    _check_role(context, targets, extra_args)
     for name in targets if extra_args else ():
         if reason := rejections.extra_arguments(name, _allowed(context, name), is_here=is_here):
             raise CommandRejectedError("FAILED", reason)
+
+
+def _check_role(context: CommandContext, targets: Sequence[str], extra_args: str) -> None:
+    """Reject arguments that could give the role `operate` the rights of a program's user."""
+    for name in targets if extra_args and context.role is Role.OPERATE else ():
+        group, _, process = name.partition(":")
+        if context.rules.process(group, process).extra_args is None:
+            raise CommandRejectedError(
+                "FORBIDDEN",
+                f"extra arguments for {name} require the role admin. Hint: use a token with that "
+                "role, or set extra_args to local or all in the program's rule",
+            )
 
 
 def _allowed(context: CommandContext, name: str) -> ExtraArgs:

@@ -158,7 +158,9 @@ class MemberCommands:
     def _forward(self, call: Invocation, director: ReachableDirector, *, acts: bool) -> None:
         params: list[Any] = list(call.params)
         key = secrets.token_hex(8)
-        command = RunCommand(call.method, params, call.by, director.sent_ms, key if acts else "")
+        command = RunCommand(
+            call.method, params, call.by, director.sent_ms, key if acts else "", call.role
+        )
         request = as_json(command)
         if len(request) > REQUEST_BYTES_MAX // 2:
             call.reply(

@@ -11,6 +11,7 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 
 from supvisors.api.control_socket import ClusterSummary, as_json
+from supvisors.api.roles import Role
 from supvisors.core.protocol.outputs import (
     EventGap,
     EventOutput,
@@ -80,6 +81,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
         heartbeat_ms: the timestamp of the director's last heartbeat, on its own clock. The director
             uses it to reject a command that was delayed.
         key: identifies the command in `AwaitCommand`. It is empty for a query.
+        role: the role of the member's caller, which applies only if the member is a console.
     """
 
     method: Name
@@ -87,6 +89,7 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
     by: Name
     heartbeat_ms: Number = msgspec.field(name="heard_ms")
     key: Name = ""
+    role: Role = Role.ADMIN
 
 
 class AwaitCommand(msgspec.Struct, frozen=True, tag="await"):

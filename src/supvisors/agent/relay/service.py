@@ -281,8 +281,7 @@ class RelayService:
             )
         else:
             by = f"{printable(request.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
-            # A console filters the result again, for the role of its own caller.
-            role = Role.ADMIN if member in self._consoles and is_admitted else Role.WATCH
+            role = request.role if member in self._consoles and is_admitted else Role.WATCH
             call = Invocation(
                 secrets.token_hex(5), request.method, request.params, reply, by, role, member
             )

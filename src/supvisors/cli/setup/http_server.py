@@ -34,6 +34,7 @@ def check_http_server(
     warnings = list(_ineffective_settings(reading, settings))
     try:
         http = startup.read_http(section)
+        startup.find_user(section, http)
         with acting_as(owner):
             startup.load_tls(section, http)
         if http.port is not None:

@@ -14,18 +14,31 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, cast
 
+import msgspec
+
 from supvisors import __version__
+from supvisors.api.control_socket import as_json
 from supvisors.config.hooks import HookSettings
 from supvisors.text.plain_text import printable
 from supvisors.web.hooks.notification import Notification, render
 from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
+from supvisors.web.privileges import Privileges
 
 _POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")
 #: How much of the end of standard error is included in a failure reason.
 QUOTED_BYTES_MAX: Final = 200
+
+
+def sender(
+    hook: HookSettings, secret: bytes, privileges: Privileges
+) -> Callable[[Notification, int], Awaitable[DeliveryFailure | None]]:
+    """Return `deliver` for one hook, with the rights of the agent's user."""
+    decode = msgspec.json.Decoder(tuple[Notification, int]).decode
+    send = privileges.keep_async(lambda data: deliver(hook, secret, *decode(data)))
+    return lambda notification, dropped: send(as_json((notification, dropped)))
 
 
 async def deliver(

@@ -11,7 +11,6 @@ import os
 from collections.abc import Iterable, Iterator
 from contextlib import aclosing
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from supvisors.api.control_socket import ClusterSummary
@@ -26,10 +25,11 @@ from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
 from supvisors.web.hooks.cluster_watch import ClusterWatch
 from supvisors.web.hooks.damping import Damper, RecentFailures
-from supvisors.web.hooks.delivery import deliver
+from supvisors.web.hooks.delivery import sender
 from supvisors.web.hooks.notification import Notification, id_of, notification_from_event
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.store import HookStore
+from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 from supvisors.web.startup import HookConfigs
 
@@ -43,10 +43,17 @@ _PLAIN_OPTIONS: Final = {option.name for option in HOOK_OPTIONS} - {"url", "comm
 class HookDispatcher:
     """Passes cluster notifications to the configured hooks (webhook URLs and commands)."""
 
-    def __init__(self, hooks: HookConfigs, feed: Feed, state_dir: str | None, log: Log) -> None:
+    def __init__(
+        self,
+        hooks: HookConfigs,
+        feed: Feed,
+        state_dir: str | None,
+        log: Log,
+        privileges: Privileges,
+    ) -> None:
         self._feed = feed
         self._log = log
-        store = HookStore(state_dir, log)
+        store = HookStore(state_dir, log, privileges)
         self._store = store
         self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
         self._queues: dict[str, HookQueue] = {}
@@ -54,7 +61,7 @@ class HookDispatcher:
         self._dampers: dict[str, Damper] = {}
         for hook, secret in hooks.valid:
             backlog = store.state.backlogs.setdefault(hook.name, HookBacklog())
-            send = partial(deliver, hook, secret)
+            send = sender(hook, secret, privileges)
             self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log)
             self._dampers[hook.name] = Damper(hook, backlog.repeats, self._failures)
         # Omit URLs and commands, which may contain secrets, because the `view` role can read the

@@ -21,6 +21,7 @@ from supvisors.domain.notice import Notice, unwritable
 from supvisors.files.reading import read_whole
 from supvisors.web.feed.messages import StreamId, parse_id
 from supvisors.web.hooks.queue import HookBacklog
+from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -53,7 +54,10 @@ class HookStore:
         warnings: the reason why saving fails, if it does.
     """
 
-    def __init__(self, state_dir: str | None, log: Log) -> None:
+    def __init__(
+        self, state_dir: str | None, log: Log, privileges: Privileges | None = None
+    ) -> None:
+        self._write = privileges.keep(self._write_file) if privileges else self._write_file
         self._path = os.path.join(state_dir, "hooks.json") if state_dir else None
         self._log = log
         self._is_changed = asyncio.Event()
@@ -95,13 +99,17 @@ class HookStore:
             return HookState(StreamId("lost", 0, "lost", 0))  # an unknown ID causes a gap
         return state
 
+    def _write_file(self, data: bytes) -> None:
+        assert self._path is not None
+        make_directory(os.path.dirname(self._path))
+        write_file(self._path, data)
+
     def _save(self, data: bytes) -> None:
         with self._writing:
             if self._path is None or (data == self._saved and not self.warnings):
                 return
             try:
-                make_directory(os.path.dirname(self._path))
-                write_file(self._path, data)
+                self._write(data)
             except OSError as error:
                 cost = (
                     "until it is saved, a restart of the HTTP server can repeat or lose hook "

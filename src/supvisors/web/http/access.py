@@ -21,7 +21,7 @@ from starlette.requests import HTTPConnection
 from supvisors.api.roles import Role
 from supvisors.config.http import HttpSettings
 from supvisors.daemon.log import Log
-from supvisors.storage.tokens import TokenStore, digest_of
+from supvisors.storage.tokens import TokenRecord, digest_of
 from supvisors.web import limits
 from supvisors.web.http.origins import is_loopback
 from supvisors.web.problems import HttpError
@@ -93,7 +93,7 @@ class AccessControl:
     """Verifies tokens, and manages sign-in tickets and sessions, which are kept only in memory.
 
     Args:
-        tokens: the token store, or None if there is no `state_dir`.
+        verify: returns the record of a valid token. It is None if there is no `state_dir`.
 
     Attributes:
         rejections: the number of failed authentications, by fault code.
@@ -102,12 +102,12 @@ class AccessControl:
     def __init__(
         self,
         settings: HttpSettings,
-        tokens: TokenStore | None,
+        verify: Callable[[bytes], TokenRecord | None] | None,
         log: Log,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._settings = settings
-        self._tokens = tokens
+        self._verify_token = verify
         self._log = log
         self._clock = clock
         self._tickets = ExpiringDict[tuple[str, Role]](limits.TICKET_TTL_S, ENTRIES_MAX, clock)
@@ -182,7 +182,7 @@ class AccessControl:
         if (owner := self._sessions.get(digest)) is not None:
             self._sessions.put(digest, owner)
             return owner
-        record = self._tokens.verify(secret) if self._tokens is not None else None
+        record = self._verify_token(secret.encode(errors="replace")) if self._verify_token else None
         return (record.name, record.role) if record is not None else None
 
     def _address_of(self, request: HTTPConnection) -> str:

@@ -13,7 +13,8 @@ from supvisors.config import ConfigError
 from supvisors.config.http import HttpSettings
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.web.startup import ConfSection, load_tls
+from supvisors.web.privileges import Privileges
+from supvisors.web.startup import ConfSection, load_tls, read_tls
 
 
 class Certificate:
@@ -25,23 +26,30 @@ class Certificate:
     """
 
     def __init__(
-        self, section: ConfSection, settings: HttpSettings, context: ssl.SSLContext | None, log: Log
+        self, section: ConfSection, settings: HttpSettings, privileges: Privileges, log: Log
     ) -> None:
         self._section = section
         self._settings = settings
         self._log = log
-        self.context = context
+        paths = [path for path in (settings.certificate, settings.key) if path]
+        self._read = privileges.keep(lambda _: read_tls(section, settings))
+        self._read_stamps = privileges.keep(lambda _: list(map(_stamp, paths)))
+        self.context: ssl.SSLContext | None = None
         self.warnings: tuple[Notice, ...] = ()
         self._stamps: list[tuple[int, int] | None] = []
 
+    def load(self) -> None:
+        """Read the files; raise `ConfigError` if they are invalid."""
+        self.context = load_tls(self._section, self._settings, self._read(b""))
+
     def refresh(self) -> None:
         """Read the files if they have changed."""
-        stamps = [_stamp(path) for path in (self._settings.certificate, self._settings.key) if path]
+        stamps = self._read_stamps(b"") if self.context is not None else []
         if stamps == self._stamps:
             return
         self._stamps = stamps
         try:
-            self.context = load_tls(self._section, self._settings)
+            self.load()
             self.warnings = ()
         except ConfigError as error:
             effect = (

@@ -10,6 +10,7 @@ import functools
 import glob
 import gzip
 import os
+from collections.abc import Callable
 from typing import Final
 
 from starlette.requests import Request
@@ -22,6 +23,7 @@ from supvisors.web.feed.feed import SILENCE_S, Feed
 from supvisors.web.http import bodies
 from supvisors.web.http.access import AccessControl
 from supvisors.web.http.app import HttpRoute, caller_of
+from supvisors.web.privileges import Privileges
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.openapi import document
 from supvisors.web.routes.rest import compressed
@@ -46,10 +48,12 @@ ASSET_BYTES_MAX: Final = 1024 * 1024
 ASSET_GZIP_LEVEL: Final = 6
 
 
-def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
-    """Return a route for each file of the web UI."""
+def asset_routes(privileges: Privileges, directory: str = STATIC) -> list[HttpRoute]:
+    """Return a route for each file of the web UI, which may be installed in root's home."""
+    files = {name.encode(): os.path.join(directory, name) for name in ASSETS.values()}
+    read = privileges.keep(lambda name: read_whole(files[name], ASSET_BYTES_MAX))
     return [
-        HttpRoute("GET", path, None, functools.partial(_asset, os.path.join(directory, name)))
+        HttpRoute("GET", path, None, functools.partial(_asset, read, name))
         for path, name in ASSETS.items()
     ]
 
@@ -60,10 +64,10 @@ def _compress_once(content: bytes) -> bytes:
     return gzip.compress(content, ASSET_GZIP_LEVEL)
 
 
-async def _asset(path: str, request: Request) -> ASGIApp:
+async def _asset(read: Callable[[bytes], bytes], path: str, request: Request) -> ASGIApp:
     media_type = MEDIA_TYPES[os.path.splitext(path)[1]]
     try:
-        return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _compress_once)
+        return compressed(request, read(path.encode()), media_type, _compress_once)
     except OSError as error:
         text = (
             f"{os.path.basename(path)} cannot be read ({error.strerror}). Hint: reinstall Supvisors"

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from supvisors.api.roles import Role
 from supvisors.client.commands import CommandFailed, Commands
 from tests.support.ports import free_port
 from tests.support.web.harness import Host
@@ -27,12 +28,12 @@ def test_commands_return_results_and_raise_faults_on_both_transports(host: Host,
                     await commands.start_process(name)
                 assert failed.value.fault == fault
 
-    alice = host.alice
+    admin = host.caller(f"admin-{way}", Role.ADMIN)
     asyncio.run(
         use(
             Commands(host.supervisord.conf)
             if way == "conf"
-            else Commands(alice.url, token=alice.token)
+            else Commands(admin.url, token=admin.token)
         )
     )
 

@@ -53,7 +53,8 @@ def test_disable_records_its_caller_and_blocks_starts(host: Host) -> None:
 
 
 def test_a_start_without_wait_returns_202_and_arguments_need_the_view_role(host: Host) -> None:
-    answer = host.alice.post("processes/radio/start", {"wait": False, "args": "77s"})
+    admin = host.caller("arguments", Role.ADMIN)
+    answer = admin.post("processes/radio/start", {"wait": False, "args": "77s"})
     assert (answer.status, list(answer.json)) == (202, ["request"])
     wait_for(lambda: host.alice.get("processes/radio").json[0]["statename"] == "RUNNING")
     assert host.alice.get("processes/radio/why").json["arguments"] == "77s"

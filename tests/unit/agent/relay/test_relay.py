@@ -11,6 +11,7 @@ import pytest
 from supvisors.agent.relay import feed, follower
 from supvisors.agent.relay.messages import Follow, RunCommand
 from supvisors.api.control_socket import as_json
+from supvisors.api.roles import Role
 from supvisors.core.cluster.directors import Standing
 from supvisors.core.protocol.outputs import Publish
 from supvisors.daemon.clock import wall_clock_ms
@@ -266,5 +267,16 @@ def test_a_director_sends_extra_arguments_only_to_a_console(
         await until(lambda: director.calls)
         director.calls[0].reply(result={"arguments": "--password x"})
         assert json.loads(answers[0])["result"] == {"arguments": shown}
+
+    run_scenario(scenario, tmp_path)
+
+
+def test_a_director_applies_the_role_of_a_consoles_caller(tmp_path: Path) -> None:
+    async def scenario(cluster: RelayCluster) -> None:
+        director = cluster.sources["d1"]
+        request = RunCommand("why", ["shop:db"], "ann", wall_clock_ms(), role=Role.OPERATE)
+        director.relay.serve("desk", as_json(request), lambda _: None)
+        await until(lambda: director.calls)
+        assert director.calls[0].role is Role.OPERATE
 
     run_scenario(scenario, tmp_path)

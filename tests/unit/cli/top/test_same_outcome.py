@@ -99,7 +99,7 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[LiveClus
     with managed(directory, RULES, OPTIONS, programs(GROUPS), names=names) as hosts:
         port = free_port()
         hosts.write("beta", names, f"{hosts.options}\nhttp_port = {port}")
-        token, record = new_token("ann", Role.OPERATE, 0)
+        token, record = new_token("ann", Role.ADMIN, 0)
         TokenStore(str(directory / "beta/state")).add(record)
         hosts.start()
         http = Caller(port, token)
