@@ -101,7 +101,7 @@ ALLOWED = {
         f"{_CORE_BASE} core.view core.cluster core.replication core.reconciler core.rulebook "
         "core.plausibility core.control_loop core.explain core.operators"
     ),
-    "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
+    "core.ingest": _core(f"{_CORE_BASE} core.cluster core.plausibility"),
     "core": _core(""),
     "agent.dump": _allow("core.reconciler core.protocol.records domain", standard=PURE),
     "wire": _allow("utils domain", "msgspec", PURE),

@@ -35,6 +35,7 @@ from supvisors.agent.peers import PeerBus
 from supvisors.agent.router import Router
 from supvisors.agent.rules_source import RulesSource
 from supvisors.agent.statistics import LocalStatistics
+from supvisors.agent.supervisord_watch import SupervisordWatch
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.api.control_socket import AgentMetrics, ClusterSummary, SummaryUpdate
@@ -199,8 +200,9 @@ class Agent:
         self._commands = CommandRunner(
             self._command_context, self.handle, self._control_socket.call_http_server, records
         )
+        self._watch = SupervisordWatch(settings.local.name, hello, link, core, log)
         self._actions = LocalActions(
-            link,
+            self._watch,
             self.handle,
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
             HostMaintenance(hello).perform,
@@ -378,7 +380,7 @@ class Agent:
             # Imported here, so that a host without checks pays nothing for them.
             from supvisors.agent.checks.service import HealthChecks
 
-            supervisord = self._orphan_keeper or self._link
+            supervisord = self._orphan_keeper or self._watch
             host = self._config.settings.local.host
             self._checks = HealthChecks(self._core, supervisord, host, self._log)
             self._link.on_trigger = self._checks.trigger
@@ -478,18 +480,24 @@ class Agent:
         self._events.availability.tick(wall_ms, round(1000 * valid_s))
         machine = self._machine.describe(settings)
         warnings = self._host_warnings()
+        stall, ended = self._watch.poll()
         # The core sets its wall clock from this, so the time spent above must not make it lag.
         wall_ms = time.time_ns() // 1_000_000
-        self.handle(LocalTick(settings.local.name, wall_ms, wall_ms, warnings, machine))
+        self.handle(
+            LocalTick(settings.local.name, wall_ms, wall_ms, warnings, machine, stall, ended)
+        )
         self._loop.call_later(settings.tick_period_s, self._tick)
 
     def _send_heartbeat(self) -> None:
         self._link.send_heartbeat()
+        self._link.ping()
         self._loop.call_later(HEARTBEAT_PERIOD_S, self._send_heartbeat)
 
     def _on_tap_input(self, input_: ProcessListLoaded | TapRecord) -> None:
         self._is_last_to_stop |= _is_own_stop(input_)
         self.handle(input_)
+        if isinstance(input_, ProcessChanged):
+            self._watch.observe(input_)
 
     def serve_member(self, member: str, request: bytes, respond: ResponseCallback) -> None:
         """Handle a request from a member host, which gets the cluster state through this agent.

@@ -90,6 +90,7 @@ async def start_agent(
         await asyncio.sleep(0)  # let the event loop send the report before the connection closes
         link.close()
         raise
+    log.use_threads()
     agent.report_ready()
     await asyncio.sleep(FIRST_PUBLICATION_DELAY_S)
     inbox.agent = agent

@@ -22,12 +22,14 @@ import msgspec
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.bus.endpoint import Endpoint, Resolver
+from supvisors.bus.validation import InvalidValueError, check_ended_runs
 from supvisors.config import PROBE_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.protocol.inputs import HolderResponded, ProbeReport
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import MonitorProbes, ProbeTarget
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
+from supvisors.domain.runs import ProgramReport
 from supvisors.supervision.liveness_probe import ProbeEndpoint, proof, request_proof
 
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -41,7 +43,7 @@ REFUSED_RETRY_S: Final = 0.1
 TAKEOVER_S: Final = 1.0
 #: How long a reloading supervisord may refuse connections while it reads its configuration.
 RELOAD_S: Final = 15.0
-LINE_BYTES_MAX: Final = 16 * 1024
+LINE_BYTES_MAX: Final = 32 * 1024
 SECRET_BYTES: Final = 32
 #: How often the probe settings are sent to the local supervisord again, in case it lost its port.
 CONFIGURE_PERIOD_S: Final = 10.0
@@ -72,12 +74,14 @@ class ProbeResponse(msgspec.Struct):
         agent: the state of its agent, normally an `AgentState`.
         why: the reason for that state.
         reloads: supervisord is about to reload, and will refuse connections for a while.
+        ended: see `ProbeReport`.
     """
 
     boot: str
     agent: str
     why: str = ""
     reloads: bool = False
+    ended: tuple[ProgramReport, ...] = ()
 
 
 class ProbeTap(Protocol):
@@ -151,7 +155,8 @@ class ProbeConnection(asyncio.Protocol):
                 continue
             try:
                 response = msgspec.json.decode(payload, type=ProbeResponse)
-            except msgspec.MsgspecError:  # the peer's version uses another format
+                check_ended_runs(response.ended)
+            except (msgspec.MsgspecError, InvalidValueError):  # the peer uses another format
                 self.abort()
                 return
             self.is_waiting = False
@@ -380,7 +385,9 @@ class PeerProber:
         self._has_agent = agent == "runs"
         if self._target.ask or self._is_reported_gone:
             self._is_reported_gone = False
-            self._report(ProbeReport(self._address, "lives", response.boot, agent, why))
+            self._report(
+                ProbeReport(self._address, "lives", response.boot, agent, why, response.ended)
+            )
 
     def _lost(self, connection: ProbeConnection) -> None:
         if connection is not self._connection:  # it was closed, or is not in use yet

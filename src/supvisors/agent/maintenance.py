@@ -132,7 +132,7 @@ async def _check(conf: str, directory: str) -> DoneFrame:
         return _failed(
             f"the configuration check timed out after {_CHECK_TIMEOUT_S} s. Hint: {hint}"
         )
-    except OSError as error:
+    except (OSError, RuntimeError) as error:  # asyncio may need a thread for the child
         return _failed(f"the configuration check could not be started ({error}). Hint: {hint}")
     try:
         report = json.loads(out)

@@ -7,7 +7,12 @@ reconnections. The stored position advances only after a record has been handled
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import os
+import socket
+import sys
+import termios
+import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -34,7 +39,7 @@ from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
 from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import Instructions
+from supvisors.domain.runs import Instructions, ProcessCause, RunCommand
 from supvisors.supervision.run_directory import locate
 
 #: How long to wait for the hello frame. Supervisord sends it in its next loop iteration.
@@ -43,6 +48,9 @@ RECONNECT_DELAY_S = 0.05
 RECONNECT_DELAY_MAX_S = 1.0
 #: How long new instructions may wait for further changes, if no command depends on them.
 INSTRUCTIONS_DELAY_S = 0.02
+#: supervisord is stalled after this many heartbeats without a response. Unlike a timeout, a count
+#: tolerates a pause of the whole machine.
+STALL_HEARTBEATS = 10
 
 
 class TapError(Exception):
@@ -97,6 +105,7 @@ class TapLink:
     Attributes:
         warnings: the plugin's current warnings, for `status`.
         on_trigger: receives the namespec of each process whose watchdog must be evaluated now.
+        responded_ns: a time on CLOCK_BOOTTIME after which supervisord has still read a command.
     """
 
     def __init__(
@@ -110,6 +119,8 @@ class TapLink:
     ) -> None:
         self.warnings: tuple[Notice, ...] = ()
         self.on_trigger: Callable[[str], None] = lambda _namespec: None
+        self.responded_ns = 0
+        self._silent_heartbeats = 0
         self._path = path
         self._position = position
         self._log = log
@@ -200,6 +211,30 @@ class TapLink:
         """Report to supervisord that this agent is alive."""
         self._send_command({"type": "beat"})
 
+    def ping(self) -> None:
+        """Check that supervisord still responds. Call this with each heartbeat."""
+        # Every plugin responds to an unknown action. No real action has a negative ID.
+        if self._send_command({"do": "ping", "id": -time.clock_gettime_ns(time.CLOCK_BOOTTIME)}):
+            self._silent_heartbeats += 1
+            if self.is_stalled:
+                self._log.write("error", "supervisord does not respond")
+                self._fail_pending("supervisord does not respond")
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether supervisord does not respond. Only stops and renewals are sent then."""
+        return self._silent_heartbeats >= STALL_HEARTBEATS
+
+    @property
+    def is_flushed(self) -> bool:
+        """Whether all commands are in supervisord's socket."""
+        return self._commands is not None and not self._commands.get_write_buffer_size()
+
+    def leave_stop(self, namespec: str, run: RunCommand, cause: ProcessCause) -> None:
+        """Send a stop without a deadline, which a stalled supervisord performs when it resumes."""
+        stop = {"namespec": namespec, "run": run, "cause": cause}
+        _send(self._commands, {"do": "stop", "id": 0, **stop})
+
     def report_ready(self) -> None:
         """Report that the options are valid and the event port is open."""
         self._send_command({"type": "serves"})
@@ -228,7 +263,7 @@ class TapLink:
 
     def _send_instructions(self) -> None:
         is_open = self._commands is not None and not self._commands.is_closing()
-        if is_open and self.instructions is not self._sent_instructions:
+        if is_open and not self.is_stalled and self.instructions is not self._sent_instructions:
             self._sent_instructions = self.instructions
             _send(self._commands, {"type": "instructions", "instructions": self.instructions})
 
@@ -263,7 +298,11 @@ class TapLink:
         self._pending_actions[number] = future
         if not self._send_command({"do": action, "id": number, **arguments}):
             del self._pending_actions[number]
-            raise TapError("not connected to supervisord")
+            raise TapError(
+                "supervisord does not respond"
+                if self.is_stalled
+                else "not connected to supervisord"
+            )
         done = await future
         # Supervisor begins the text with the name of the fault, which `done.fault` already gives.
         text = done.text.removeprefix(f"{done.fault}: ")
@@ -277,6 +316,9 @@ class TapLink:
     def _send_command(self, content: dict[str, object]) -> bool:
         if self._commands is None or self._commands.is_closing():
             return False
+        # After a gap in its renewals, a supervisord that resumes stops the self-fenced programs.
+        if self.is_stalled and not (content.get("do") == "renew" and _has_room(self._commands)):
+            return False
         self._send_instructions()
         _send(self._commands, content)
         return True
@@ -284,6 +326,10 @@ class TapLink:
     # --- from supervisord ------------------------------------------------------------------
 
     def _enqueue(self, steps: Iterable[Callable[[], None]]) -> None:
+        was_stalled = self.is_stalled
+        self._silent_heartbeats = 0
+        if was_stalled:
+            self._send_instructions()
         is_idle = not self._backlog
         self._backlog.extend(steps)
         if is_idle:
@@ -319,6 +365,8 @@ class TapLink:
             self._log.reopen()
         elif isinstance(command, TriggerFrame):
             self.on_trigger(command.namespec)
+        elif command.id < 0:
+            self.responded_ns = -command.id
         elif (
             future := self._pending_actions.pop(command.id, None)
         ) is not None and not future.done():
@@ -392,9 +440,13 @@ class TapLink:
         self.warnings = ()
         for transport in transports:
             transport.abort()
+        self._silent_heartbeats = 0
+        self._fail_pending("the connection to supervisord was lost")
+
+    def _fail_pending(self, why: str) -> None:
         for future in self._pending_actions.values():
             if not future.done():
-                future.set_exception(TapError("the connection to supervisord was lost"))
+                future.set_exception(TapError(why))
         self._pending_actions.clear()
 
     def _lost(self, transport: asyncio.BaseTransport) -> None:
@@ -429,6 +481,14 @@ class TapLink:
             )
             return
         self._on_gone()
+
+
+def _has_room(transport: asyncio.Transport) -> bool:
+    """Return whether a quarter of a socket's buffer is free. That part is reserved for stops."""
+    sock = transport.get_extra_info("socket")
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2**20)  # the kernel may grant less
+    used = int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    return bool(used < sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) * 3 / 4)
 
 
 def _closed_by_supervisord() -> ConnectionResetError:

@@ -105,7 +105,11 @@ class Resolver:
     def _next(self) -> None:
         if self._waiting and self._running < LOOKUPS_MAX:
             self._running += 1
-            threading.Thread(target=self._run, args=self._waiting.popleft(), daemon=True).start()
+            host, found = self._waiting.popleft()
+            try:
+                threading.Thread(target=self._run, args=(host, found), daemon=True).start()
+            except RuntimeError as error:  # this host is at its task limit
+                self._loop.call_soon(self._done, found, OSError(str(error)))
 
     def _run(self, host: str, found: Callable[[Sequence[str] | OSError], None]) -> None:
         try:

@@ -254,6 +254,7 @@ class BusSession:
             unknown=(),
             peers=None,
             away=(),
+            ended=(),
             absences=(),
             absences_sum=0,
             roster=None,

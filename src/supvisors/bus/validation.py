@@ -71,6 +71,7 @@ from supvisors.domain.model import (
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
     CONCLUDED_PHASES,
+    ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
     PROGRAMS_MAX,
     REPORTS_MAX,
@@ -130,6 +131,8 @@ def check_process_names(what: str, *names: str) -> None:
 
 def check_heartbeat(heartbeat: Heartbeat) -> None:
     """Raise `InvalidValueError` if a peer's heartbeat has an invalid name or number."""
+    check_texts(heartbeat.stall)
+    check_ended_runs([report for _, report in heartbeat.ended])
     if heartbeat.directors is not None:
         check_names("the list of directors", *(heartbeat.directors.names or [""]))
         _check_directors(heartbeat.directors)
@@ -141,6 +144,12 @@ def check_heartbeat(heartbeat: Heartbeat) -> None:
         cause = heartbeat.ending.cause
         check_names("the request ID of a shutdown or restart", cause.request or cause.strategy)
         check_range(heartbeat.ending.cause.timestamp, heartbeat.ending.cause.at_a_time)
+
+
+def check_ended_runs(reports: Sequence[ProgramReport]) -> None:
+    """Validate the ended runs in a heartbeat or in a probe response."""
+    check_range(len(reports), maximum=ENDED_RUNS_MAX)
+    _check_reports(reports)
 
 
 def check_name_message(message: NameMessage) -> None:

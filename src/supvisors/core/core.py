@@ -354,7 +354,7 @@ class Core:
 
     def _handle_if_unchanged(self, received: HeartbeatReceived) -> bool:
         peer = self._addresses.peer(received.address)
-        if peer is None:
+        if peer is None or received.heartbeat.ended:
             return False
         return self._membership.handle_if_unchanged(peer, received)
 
@@ -666,6 +666,7 @@ class Core:
         self._coordinator.absences.mark_self_present(self._clock.wall_ns)
         self._coordinator.own_name.tick(tick.machine)
         self._tap.heartbeat(tick)
+        self._streams.apply_ended((*self._tap.ended, *self._coordinator.probes.ended_runs()))
         (self._member or self._streams).tick()
 
     def _handle_local_input(
@@ -777,6 +778,7 @@ class Core:
             case HeartbeatReceived():
                 self._membership.heartbeat(peer, input_)
                 self._streams.fetch(peer)
+                self._streams.apply_ended(input_.heartbeat.ended if peer.is_followed else ())
             case SnapshotReceived() if self._member is not None:
                 self._member.handle_response(input_)
             case TableMessageReceived() | NameMessageReceived():

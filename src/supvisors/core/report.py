@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import stops_of
-from supvisors.core.explain.diagnosis import diagnose, why_no_master
+from supvisors.core.explain.diagnosis import diagnose, stalled_supervisords, why_no_master
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestration.orchestrator import Orchestrator
@@ -22,6 +22,7 @@ from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import in_order, reports_on
 from supvisors.core.view import ClusterView, LeaseState, ReachableDirector, Statuses
 from supvisors.domain.model import AddressState, AddressStatus, HealthLevel
+from supvisors.domain.runs import ENDED_RUNS_MAX
 
 #: The most lost hosts in one snapshot, and the most silent ones. A requester that lacks more
 #: fetches another page.
@@ -166,6 +167,8 @@ class SelfReport:
             endpoint=self._endpoint,
             labels=self._labels,
             is_rejected=bool(self._roster.rejected_by),
+            stall=self._local.stall,
+            ended=(*self._tap.ended, *self._coordinator.probes.ended_runs())[:ENDED_RUNS_MAX],
         )
 
     def _update_peer_sets(self, leads: bool) -> None:
@@ -333,6 +336,7 @@ class SelfReport:
         hosts += map(Finding, self._coordinator.store.warnings)
         hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)
         down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
+        hosts += stalled_supervisords(self._addresses)
         intents = views.intents(is_brief=is_brief)
         findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
         # A member estimates the health status from the statuses of its processes, which are few.

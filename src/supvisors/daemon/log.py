@@ -14,11 +14,13 @@ import logging.handlers
 import os
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
+from functools import partial
 from io import TextIOWrapper
 from typing import Final
 
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.domain.notice import Notice
 from supvisors.text.plain_text import json_text, printable
 
@@ -45,10 +47,19 @@ class Log:
 
     def __init__(self) -> None:
         self._level = logging.NOTSET
-        # `write` filters by level, because a `Logger` caches which levels are enabled.
-        self._logger = logging.Logger("supvisors.agent")
-        self._logger.addHandler(_formatted(logging.StreamHandler(sys.stdout)))
+        self._stdout = _formatted(logging.StreamHandler(sys.stdout))
         self._file: _RotatingFileHandler | None = None
+        self._workers: dict[logging.Handler, DiskWorker] = {}
+
+    def use_threads(self) -> None:
+        """Write in threads from now on, because the disk or the reader of stdout may hang."""
+        self._workers = {each: DiskWorker("log") for each in (self._stdout, self._file) if each}
+
+    def _run(self, handler: logging.Handler, operation: Callable[[], object]) -> None:
+        if handler in self._workers:
+            self._workers[handler].run(operation)
+        else:
+            operation()
 
     def to_file(self, path: str, max_bytes: int, backups: int) -> None:
         """Also write to `path`, rotating through `backups` + 1 files of at most `max_bytes` each.
@@ -60,18 +71,20 @@ class Log:
                 an error here, nor is a missing permission; see `warnings`.
         """
         self._file = _RotatingFileHandler(path, max_bytes, backups)
-        self._logger.addHandler(_formatted(self._file))
+        _formatted(self._file)
 
     def reopen(self) -> None:
         """Reopen the log file, if there is one, after a tool such as logrotate has renamed it.
 
         If that fails, the error is logged and the previous file remains in use.
         """
-        if self._file is None:
-            return
-        path = self._file.baseFilename
+        if self._file is not None:
+            self._run(self._file, partial(self._reopen, self._file))
+
+    def _reopen(self, file: _RotatingFileHandler) -> None:
+        path = file.baseFilename
         try:
-            self._file.reopen()
+            file.reopen()
         except OSError as error:
             fix = (
                 f"let user {os.geteuid()} write to the log file (logrotate: 'create'), then send "
@@ -84,8 +97,8 @@ class Log:
 
     def retry(self) -> None:
         """Try to write to the file again after a failure, even if there is no new line."""
-        if self._file is not None:
-            self._file.recover()
+        if self._file is not None and self._file.error is not None:
+            self._run(self._file, self._file.recover)
 
     def warnings(self) -> list[Notice]:
         """Return why the file cannot be written, if that is so."""
@@ -107,12 +120,14 @@ class Log:
         """Write one line."""
         number = LEVELS[level]
         if number >= self._level:
-            self._logger.log(number, "%s", line(reason, facts))
+            record = logging.makeLogRecord({"levelno": number, "msg": line(reason, facts)})
+            for handler in filter(None, (self._stdout, self._file)):
+                self._run(handler, partial(handler.handle, record))
 
     def close(self) -> None:
         """Close the log file."""
-        for handler in self._logger.handlers:
-            handler.close()
+        if self._file is not None:
+            self._run(self._file, self._file.close)
 
     def exception(self, reason: str, facts: Facts = ()) -> None:
         """Write one line with the traceback of the exception being handled, on one line."""

@@ -12,6 +12,7 @@ import os
 import struct
 from typing import Final
 
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.mapped_position import BOOT_BYTES
 
 _FORMAT: Final = struct.Struct(f"={BOOT_BYTES}sQ")
@@ -27,7 +28,8 @@ class PositionFile:
         error: why the latest position is not in the file, or None if it is.
     """
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, worker: DiskWorker | None = None) -> None:
+        self._worker = worker
         self.path = path
         self.error: OSError | None = None
         self._fd: int | None = None
@@ -61,6 +63,12 @@ class PositionFile:
             self._fd = None
 
     def _flush(self) -> None:
+        if self._worker is not None:
+            self._worker.run(self._write)
+        else:
+            self._write()
+
+    def _write(self) -> None:
         try:
             if self._fd is None:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC

@@ -180,6 +180,8 @@ CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST}
 PROGRAMS_MAX: Final = 10_000
 #: How many programs one host may report, which includes removed ones.
 REPORTS_MAX: Final = 2 * PROGRAMS_MAX
+#: How many ended runs one heartbeat or probe response may list.
+ENDED_RUNS_MAX: Final = 20
 #: How long a supervisord has to acknowledge a command, from when its agent has sent it.
 COMMAND_TIMEOUT_S: Final = 5
 #: The longest `self_fence`.
@@ -252,6 +254,10 @@ class Run:
     @property
     def execution_id(self) -> ExecutionId:
         return ExecutionId(self.incarnation, self.run_id, self.execution)
+
+    def is_same(self, other: Run | RunCommand) -> bool:
+        """Return whether a report or a command for the same program and host names this run."""
+        return (self.incarnation, self.run_id) == (other.incarnation, other.run_id)
 
 
 @immutable

@@ -21,6 +21,7 @@ from typing import Final
 import msgspec
 
 from supvisors.daemon.atomic_file import make_directory
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.notice import Notice
@@ -95,6 +96,7 @@ class Journal:
         self._pages = paging.PageReader(
             self.directory, self._tail, self._report_corruption, log, deliver
         )
+        self._spooler = DiskWorker("spool")
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
 
@@ -134,11 +136,11 @@ class Journal:
         row = JournalRow(self._seq, self._t_ms, source, data.decode())
         with self._lock:
             if self._buffer.has_capacity():
-                self._append_to_spool(data)
                 self._buffer.add(row)
             else:
                 self.lost_count += 1
-            self._last_seq_file.write(self._safe[0], self._seq)
+                data = b""
+        self._spooler.run(partial(self._append_to_spool, data))
         self._latest[source[0]] = source, self._seq
         self._wake()
         return self._seq
@@ -148,15 +150,15 @@ class Journal:
         with self._lock:
             self._seq += count
             self.lost_count += count
-            self._last_seq_file.write(self._safe[0], self._seq)
+        self._spooler.run(self._append_to_spool)
         self._wake()
 
     def skip_to(self, source: tuple[str, str, int]) -> None:
         """Stop expecting a host's events up to `source`, which is (address, boot ID, number)."""
         if self._high.advance(source):
             self._pending_history.skip_to(source)
-            with self._lock:
-                self._append_to_spool(msgspec.json.encode(SpoolItem(0, 0, source, self._seq)))
+            marker = msgspec.json.encode(SpoolItem(0, 0, source, self._seq))
+            self._spooler.run(partial(self._append_to_spool, marker))
             self._wake()
 
     def add_history(self, entry: HistoryEntry) -> None:
@@ -233,6 +235,9 @@ class Journal:
     def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""
         found = self._pages.warnings()
+        if self._spooler.is_behind:
+            title = f"The disk of {self.directory} does not respond"
+            found.append(Notice("disk_not_responding", title, "check the disk", DIRECTORY))
         if self._error_text:
             found.append(
                 Notice(
@@ -258,15 +263,17 @@ class Journal:
         if self._thread.is_alive():
             return  # the disk is hanging; the unwritten events are in the spool
         self._database.close()
-        self._spool.close()
-        self._last_seq_file.close()
+        self._spooler.run(self._spool.close)
+        self._spooler.run(self._last_seq_file.close)
+        self._spooler.close()
 
     # --- event loop side -------------------------------------------------------------------
 
-    def _append_to_spool(self, data: bytes) -> None:
-        """Append an uncommitted event to a spool file, so it survives if the agent is killed."""
+    def _append_to_spool(self, data: bytes = b"") -> None:
+        """Save the last number and any uncommitted event, so they survive a kill of the agent."""
         try:
-            self._spool.append(data)
+            if data:
+                self._spool.append(data)
         except OSError as error:
             if not self._has_spool_error:
                 facts = [("directory", self.directory), ("why", error)]
@@ -277,6 +284,7 @@ class Journal:
                     facts,
                 )
             self._has_spool_error = True
+        self._last_seq_file.write(self._safe[0], self._seq)
 
     def _wake(self) -> None:
         if not self._is_woken:
@@ -420,8 +428,8 @@ class Journal:
         if corruption is not None and corruption[0] == self._safe[0]:
             raise corruption[1]  # the reader thread has detected it
         buffer = self._buffer
+        self._spooler.run(self._last_seq_file.retry)
         with self._lock:
-            self._last_seq_file.retry()
             is_due = bool(buffer.queued) or self._spool.is_long
             if is_due and not buffer.writing:
                 buffer.begin()

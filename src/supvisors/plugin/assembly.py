@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import platform
 import socket
@@ -27,18 +28,22 @@ from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.runtime_directory import RuntimeDirectory
 from supvisors.plugin.stale_descriptors import unregister_stale_descriptors
 from supvisors.plugin.tap.orphans import Takeover
+from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
 from supvisors.supervision.liveness_probe import ProbePort
-from supvisors.supervision.run_json import instructions_from_json
+from supvisors.supervision.run_json import instructions_from_json, report_to_json
 from supvisors.text.expansion import without_environment
 
 #: The entry for `TapListener` in supervisord's list of HTTP servers. `family` is None so that
 #: Supervisor does not treat it as a unix or inet server.
 SERVER_CONFIG = {"family": None, "section": config_hook.SECTION}
+#: The agent counts as down after this time without a heartbeat. It may also have failed to pass
+#: on the changes of this long before its last heartbeat.
+AGENT_SILENCE_S = 5.0
 
 
 class Assembly:
@@ -70,8 +75,13 @@ class Assembly:
         self._socket_map: dict[int, Any] = {}
         self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
         self._probe_port = ProbePort(
-            guard, config_hook.BOOT, guard.wrap(self._program.status_for_peers, ("runs", ""))
+            guard,
+            config_hook.BOOT,
+            guard.wrap(self._program.status_for_peers, ("runs", "")),
+            guard.wrap(self._ended_runs, []),
         )
+        self._heartbeat_s = 0.0
+        self._spawning: Any = None
         self._supervisord: Any = None
         self._accesses: list[RpcAccess] = []
         self._actions: SupervisorActions | None = None
@@ -111,6 +121,7 @@ class Assembly:
         supervisord = self._supervisord
         self._guard.wrap(self._register_servers, None)()
         self._guard.wrap(self._forward_log_reopening, None)()
+        self._guard.wrap(self._check_stops_before_forks, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._has_stopped_group)
         update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
@@ -139,6 +150,36 @@ class Assembly:
         self._socket_map = socket_map
         self._guard.wrap(self._probe_port.begin, None)(socket_map)
         self._directory.open(listener, socket_map)
+
+    def _ended_runs(self) -> list[dict[str, Any]]:
+        if monotonic_ns() / 1e9 < self._heartbeat_s + AGENT_SILENCE_S:
+            return []
+        ended = self.runs.tracker.final_runs(self._heartbeat_s - AGENT_SILENCE_S)
+        return list(map(report_to_json, ended))
+
+    def _check_stops_before_forks(self) -> None:
+        """Fail the spawn of a run that the agent has ended while supervisord was stalled.
+
+        An earlier check would not do, because Supervisor opens the log files just before it forks.
+        """
+        options = self._supervisord.options
+        fork = options.fork
+        has_unread_stop = self._guard.wrap(self._has_unread_stop, False)
+
+        def fork_unless_stopped() -> Any:
+            if has_unread_stop():
+                raise OSError(errno.ECANCELED, os.strerror(errno.ECANCELED))
+            return fork()
+
+        options.fork = fork_unless_stopped
+
+    def _has_unread_stop(self) -> bool:
+        commands = self._commands()
+        hooks = hooks_of(self._spawning)
+        if commands is None or hooks is None:
+            return False
+        stops = (line for line in commands.peek("stop") if "until_ns" not in line)
+        return any(line.get("namespec") == hooks.namespec for line in stops)
 
     def _why_absent(self) -> str:
         return str(self._directory.problem or self._program.why_absent())
@@ -185,9 +226,8 @@ class Assembly:
     def _read_renewals(self) -> None:
         """Apply the unread renewals early. Other commands could take long and delay a fence."""
         if (commands := self._commands()) is not None and self._actions is not None:
-            for line in commands.peek():
-                if line.get("do") == "renew":
-                    self._actions.perform(line)
+            for line in commands.peek("renew"):
+                self._actions.perform(line)
 
     def _send_newest(self) -> None:
         if self._listener is not None:
@@ -218,6 +258,7 @@ class Assembly:
         self._guard.detach_logger()  # The log is closed now, and a reload creates a new one.
 
     def _admit_spawn(self, process: Any) -> bool:
+        self._spawning = process
         if is_own_program(process):
             self._guard.wrap(self._directory.repair, None)()
         return all(
@@ -257,6 +298,7 @@ class Assembly:
             return
         match line.get("type"):
             case "beat":
+                self._heartbeat_s = monotonic_ns() / 1e9
                 self._repair_files()
                 commands.send_warnings(self._warnings())
             case "answer":

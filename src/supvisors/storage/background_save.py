@@ -47,7 +47,9 @@ class BackgroundSaver(Generic[Record]):
         self.save_count = 0
         self._is_busy = False
         self._is_hanging = False
-        self._has_thread = False
+        if self._file is not None:  # later, a task limit could prevent this
+            name = f"kept-{kind.name}"
+            threading.Thread(target=self._run, args=(self._file,), name=name, daemon=True).start()
 
     def load(self) -> tuple[Record, ...]:
         """Return the saved records. If they cannot be read, log that and return none."""
@@ -65,10 +67,6 @@ class BackgroundSaver(Generic[Record]):
         """
         if self._file is None:
             return
-        if not self._has_thread:
-            self._has_thread = True
-            name = f"kept-{self._kind.name}"
-            threading.Thread(target=self._run, args=(self._file,), name=name, daemon=True).start()
         with self._changed:
             self.save_count += 1
             self._pending = records

@@ -81,7 +81,8 @@ class StateDirLock:
         """Run `refresh` in a thread, so that a disk that hangs does not block the event loop."""
         if self._thread is None or not self._thread.is_alive():
             self._thread = threading.Thread(target=self.refresh, name="state_dir lock", daemon=True)
-            self._thread.start()
+            with contextlib.suppress(RuntimeError):  # at a task limit, the lock is still held
+                self._thread.start()
 
     def warnings(self) -> tuple[Notice, ...]:
         """Return a warning if the last check found that another agent uses the directory."""

@@ -177,18 +177,26 @@ class ProbePort(ReadDispatcher):
     Args:
         boot: the ID of this incarnation of supervisord.
         agent: returns the agent's status, as in `ProbeReport`, and the reason for it.
+        ended: returns the runs that have finally ended since the agent went down, as JSON objects.
 
     Attributes:
         secret: the key for proofs; '' until an agent has provided it.
         problem: why the port cannot be opened, or ''.
     """
 
-    def __init__(self, reporter: Reporter, boot: str, agent: Callable[[], tuple[str, str]]) -> None:
+    def __init__(
+        self,
+        reporter: Reporter,
+        boot: str,
+        agent: Callable[[], tuple[str, str]],
+        ended: Callable[[], list[dict[str, Any]]] = list,
+    ) -> None:
         self.reporter = reporter
         self.secret = ""
         self.problem = ""
         self._boot = boot
         self._agent = agent
+        self._ended = ended
         self._host = ""
         self._port = 0
         self._socket_map: dict[int, Any] | None = None
@@ -256,7 +264,13 @@ class ProbePort(ReadDispatcher):
     def status_json(self, *, reloads: bool = False) -> str:
         """Return the JSON for a probe response: supervisord's boot ID and the agent's status."""
         agent, why = self._agent()
-        status = {"boot": self._boot, "agent": agent, "why": why[:WHY_CHARACTERS_MAX]}
+        status: dict[str, Any] = {
+            "boot": self._boot,
+            "agent": agent,
+            "why": why[:WHY_CHARACTERS_MAX],
+        }
+        if ended := self._ended():
+            status["ended"] = ended
         return json.dumps({**status, "reloads": True} if reloads else status)
 
     def enforce_limits(self) -> None:

@@ -20,6 +20,7 @@ class ProcessStat(NamedTuple):
     Attributes:
         started: its start time in clock ticks since boot, which detects a reused PID.
         cpu_s: includes the children that it has reaped.
+        wait_status: that of a zombie, or 0 if this user may not read it.
     """
 
     pid: int
@@ -27,6 +28,24 @@ class ProcessStat(NamedTuple):
     started: int
     cpu_s: float
     resident_bytes: int
+    state: str = ""
+    parent: int = 0
+    wait_status: int = 0
+
+
+def read_stat(pid: int) -> ProcessStat | None:
+    """Describe a process, or return None if it does not exist or is hidden from this user."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as stream:
+            fields = stream.read(4096).rpartition(b")")[2].split()
+    except (FileNotFoundError, ProcessLookupError, PermissionError):
+        return None
+    if not fields:
+        return None
+    cpu_s = sum(map(int, fields[11:15])) / _TICKS_PER_S
+    size_bytes = int(fields[21]) * _PAGE_BYTES
+    status = fields[0].decode(), int(fields[1]), int(fields[49])
+    return ProcessStat(pid, int(fields[2]), int(fields[19]), cpu_s, size_bytes, *status)
 
 
 class ProcessTree:
@@ -40,21 +59,10 @@ class ProcessTree:
         self._processes: dict[int, ProcessStat] = {}
         #: By PID, its children and the members of the process group that it has created.
         self._related: defaultdict[int, list[int]] = defaultdict(list)
-        for pid in all_pids():
-            try:
-                with open(f"/proc/{pid}/stat", "rb", buffering=0) as stream:
-                    fields = stream.read(4096).rpartition(b")")[2].split()
-            except (FileNotFoundError, ProcessLookupError, PermissionError):
-                continue
-            if fields:
-                group_id = int(fields[2])
-                cpu_s = sum(map(int, fields[11:15])) / _TICKS_PER_S
-                size_bytes = int(fields[21]) * _PAGE_BYTES
-                self._processes[pid] = ProcessStat(
-                    pid, group_id, int(fields[19]), cpu_s, size_bytes
-                )
-                self._related[int(fields[1])].append(pid)
-                self._related[group_id].append(pid)
+        for stat in filter(None, map(read_stat, all_pids())):
+            self._processes[stat.pid] = stat
+            self._related[stat.parent].append(stat.pid)
+            self._related[stat.group_id].append(stat.pid)
 
     def family(self, *pids: int) -> list[ProcessStat]:
         """Return processes with all their descendants and the members of their process groups.

@@ -7,8 +7,11 @@ from __future__ import annotations
 
 import os
 import signal
+import stat
+import subprocess
+import tempfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -162,6 +165,40 @@ def full_disk(cluster: DrillCluster, host: Host) -> None:
     host.run("rm /var/spool/orders")
 
 
+def _wait_for_move(cluster: DrillCluster, host: Host) -> None:
+    wait_until(lambda: not copies_on(host), f"the end of the service on {host.name}")
+    cluster.wait_for_service()
+
+
+def frozen_supervisord(cluster: DrillCluster, host: Host) -> None:
+    """Suspend supervisord, and then kill a program that its `autorestart` would start again."""
+    pid = host.run("supervisorctl pid")
+    host.run(f"kill -STOP {pid}")
+    send_signal(cluster, host, program="redis", number=signal.SIGKILL)
+    _wait_for_move(cluster, host)
+    host.run(f"kill -CONT {pid}")
+
+
+def hung_log_disk(cluster: DrillCluster, host: Host) -> None:
+    """Move the worker's log to a disk that hangs, which blocks supervisord. Then kill Redis."""
+    log = host.run("ls /var/log/supervisor/celery-stderr*.log")
+    reopen_logs = f"kill -USR2 {host.run('supervisorctl pid')}"
+    with ExitStack() as stack:
+        image = stack.enter_context(tempfile.NamedTemporaryFile()).name
+        subprocess.run(["mkfs.ext4", "-q", image, "16M"], check=True)
+        device = subprocess.check_output(["losetup", "--find", "--show", image], text=True).strip()
+        stack.callback(subprocess.run, ["losetup", "--detach", device], check=True)
+        os.mknod(host.path("/dev/logs"), stat.S_IFBLK, os.stat(device).st_rdev)
+        host.run(f"mount /dev/logs /mnt && rm /dev/logs && ln -sf /mnt/log {log} && {reopen_logs}")
+        stack.callback(host.run, f"rm {log} && {reopen_logs} && umount --lazy /mnt")
+        host.wait_for("test -s /mnt/log")
+        host.run("fsfreeze --freeze /mnt")
+        stack.callback(host.run, "fsfreeze --unfreeze /mnt")
+        host.wait_for("! timeout 2 supervisorctl pid")
+        send_signal(cluster, host, program="redis", number=signal.SIGKILL)
+        _wait_for_move(cluster, host)
+
+
 def redis_outage(cluster: DrillCluster, host: Host) -> None:
     """Kill Redis, and prevent its start on every host. The worker then fails too."""
     for each in cluster.hosts.values():
@@ -226,6 +263,8 @@ EVENTS = {
     "power-cut-follower": Event(power_cut, partial(set_role, is_master=False)),
     "power-cut-master": Event(power_cut, partial(set_role, is_master=True)),
     "pause": Event(pause_host),
+    "frozen-supervisord": Event(frozen_supervisord),
+    "hung-log-disk": Event(hung_log_disk),
     "partition": Event(partition),
     "crash": Event(
         partial(send_signal, program="celery", number=signal.SIGKILL), faulty=("celery",)

@@ -81,4 +81,5 @@ class SimulatedProbes:
         if not attended.ask or attended.secret != host.secret:
             return None
         agent = "runs" if host.agent is not None else "stopped"
-        return ProbeReport(host.address, "lives", incarnation.tap.boot, agent)  # type: ignore[arg-type]
+        ended = tuple(incarnation.runs.final_runs(0.0)) if host.agent is None else ()
+        return ProbeReport(host.address, "lives", incarnation.tap.boot, agent, "", ended)  # type: ignore[arg-type]

@@ -91,6 +91,8 @@ def lines(path: str) -> list[dict[str, object]]:
                 "local_ms": 6,
                 "warnings": [],
                 "machine": None,
+                "stall": "",
+                "ended": [],
             },
         ),
         (

@@ -317,10 +317,12 @@ class Monitor:
         check = self.rule.liveness
         if check is None:
             return
-        if check.kind is CheckKind.WATCHDOG:
+        while check.kind is CheckKind.WATCHDOG:
             await self._check_watchdog(check)
             self._counts.succeed("liveness")  # it cannot be checked, and must not block a recovery
-            return
+            if self._facts.notify != "open":
+                return
+            await asyncio.sleep(RETRY_S)  # supervisord, which receives the pings, may resume
         delay_s = first_delay_s(self._namespec, check.period_s)
         while True:
             await asyncio.sleep(aligned_delay_s(now_s(), delay_s))

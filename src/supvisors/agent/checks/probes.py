@@ -228,6 +228,8 @@ async def _resolve(host: str) -> list[str]:
         found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
         raise AttemptError(f"cannot resolve {host}", "add it to /etc/hosts") from error
+    except RuntimeError as error:  # no thread can be started
+        raise AttemptError(f"cannot resolve {host}", "raise the host's task limit") from error
     return [str(address[0]) for *_, address in found]
 
 

@@ -16,6 +16,7 @@ from supvisors.core.protocol.inputs import (
     GroupRemoved,
     GroupsReset,
     Input,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     ReportsChanged,
@@ -56,6 +57,8 @@ class HealthChecks:
             self._update([input_.report.namespec] if input_.report else ())
         elif isinstance(input_, ReportsChanged | GroupRemoved):
             self._update(report.namespec for report in input_.reports)
+        elif isinstance(input_, LocalTick):
+            self._update(report.namespec for report in input_.ended)
         elif isinstance(input_, ProcessListLoaded | GroupsReset):
             self._update(self._checked)
 

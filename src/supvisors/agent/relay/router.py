@@ -30,6 +30,7 @@ from supvisors.config import Settings
 from supvisors.core import ClusterView, Core
 from supvisors.core.protocol.messages import HostLost, PublishedEvent
 from supvisors.core.protocol.outputs import EventOutput, EventsBegin, LogEntry, Publish
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.position_file import PositionFile
 from supvisors.domain.model import (
@@ -105,7 +106,8 @@ class RelayRouter(Router):
             self._member = self._make_member_commands(self._follower)
         if store is not None:
             if settings.state_dir is not None:
-                self._stream_mark = PositionFile(os.path.join(settings.state_dir, STREAM_MARK))
+                path = os.path.join(settings.state_dir, STREAM_MARK)
+                self._stream_mark = PositionFile(path, DiskWorker(STREAM_MARK))
             self._outbox = EventOutbox(
                 self._address,
                 store,

@@ -184,6 +184,7 @@ def _reports_on_others(address: str, heartbeat: Heartbeat) -> bool:
         heartbeat.leads
         or heartbeat.fences
         or heartbeat.away
+        or heartbeat.ended
         or heartbeat.unknown
         or heartbeat.ending is not None
     ):
@@ -198,4 +199,5 @@ def _without_other_hosts(address: str, heartbeat: Heartbeat) -> Heartbeat:
     absences = tuple(each for each in heartbeat.absences if each.address == address)
     peers = replace(heartbeat.peers, silent="", unknown="") if heartbeat.peers is not None else None
     filtered = replace(heartbeat, leads=False, fences=(), away=(), unknown=(), ending=None)
-    return replace(filtered, absences=absences, peers=peers)
+    ended = tuple(each for each in heartbeat.ended if each[0] == address)
+    return replace(filtered, absences=absences, peers=peers, ended=ended)

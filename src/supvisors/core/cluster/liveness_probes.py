@@ -10,7 +10,7 @@ not grow with the square of the cluster size. Times are in seconds.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,6 +21,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.domain.model import AddressState
+from supvisors.domain.runs import ProgramReport
 
 #: The ticks without a heartbeat before probing starts, and the ticks allowed for the first
 #: response.
@@ -173,6 +174,12 @@ class LivenessProbes:
             and self._clock.now < probe.alive_s + self._inactivity_s
         )
         return probe.last if is_fresh else None
+
+    def ended_runs(self) -> Iterator[tuple[str, ProgramReport]]:
+        """Yield the ended runs that the supervisords of silent hosts list, each with its host."""
+        for peer in self._addresses.of(self.responding):
+            if peer.state is AddressState.SILENT and (response := self.latest_response(peer)):
+                yield from ((peer.name, report) for report in response.ended)
 
     def last_sign_s(self, peer: Address) -> float:
         """Return when a host last showed a sign of life, or when the wait for it began."""

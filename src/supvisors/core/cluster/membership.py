@@ -540,6 +540,7 @@ class Membership(Reachability):
         peer.incarnation = received.incarnation
         peer.heartbeat = heartbeat
         peer.secret = heartbeat.probe_secret
+        peer.stall = heartbeat.stall
         live.received_s = now
         live.relay = None
         live.is_abandoned = False

@@ -76,7 +76,7 @@ class Hosts:
         is_available = (
             address.state is AddressState.RUNNING
             and address.liveness.relay is None
-            and not address.is_leaving
+            and not (address.is_leaving or address.stall)
         )
         is_present = state in (HostState.REPORTING, HostState.LATE)
         entry = self._coordinator.roster.get(name)
@@ -87,6 +87,7 @@ class Hosts:
             accepts_starts=is_reporting and follows and is_available,
             drain=self._desired.drain(name),
             is_abandoned=orphaned_s >= ABANDONED_AFTER_S,
+            is_stalled=is_reporting and bool(address.stall),
             loading=before.loading,
             runs=before.runs,
             pending=before.pending,

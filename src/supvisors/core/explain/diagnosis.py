@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import astuple, replace
 from math import isfinite
 from typing import Final
@@ -70,6 +70,22 @@ def diagnose(
         yield Finding(None, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
     if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
         yield from _about_peers(coordinator, digests, now)
+
+
+def stalled_supervisords(hosts: Iterable[Address]) -> Iterator[Finding]:
+    """Yield a finding for each host whose agent reports that supervisord does not respond."""
+    for host in hosts:
+        if host.stall and host.state is AddressState.RUNNING:
+            warning = Notice(
+                "supervisord_not_responding",
+                f"the supervisord on {host.name} does not respond: {host.stall}. Nothing can start "
+                "there, and services that fail are moved",
+                "check the disks of its log files, or resume it with 'kill -CONT'",
+            )
+            cause = ProblemCause.SUPERVISORD_DIED
+            title = f"The supervisord on {host.name} does not respond"
+            subject = f"host:{host.name}"
+            yield Finding(warning, cause, subject, title, host.stall, HealthLevel.DEGRADED)
 
 
 def _no_master(coordinator: Coordinator) -> Finding:

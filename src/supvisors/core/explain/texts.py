@@ -770,7 +770,7 @@ def _why_not_allowed(cluster: Cluster, slot: Slot, host: str) -> str:
 
 
 _UNAVAILABLE: Final[Mapping[HostState, str]] = {
-    HostState.REPORTING: "does not follow the master yet, or its supervisord is ending",
+    HostState.REPORTING: "does not follow the master yet, or its supervisord is ending or hangs",
     HostState.LATE: "has not reported in time",
     HostState.UNREACHABLE: "has no agent at the moment",
     HostState.LOST: "is not running",

@@ -26,7 +26,7 @@ from supvisors.core.protocol.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import AddressTrigger
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import Run
+from supvisors.domain.runs import ProgramReport, Run
 
 #: The number of recent records in a snapshot, from which a peer can replay the changes it missed.
 RECENT_MAX: Final = 200
@@ -39,6 +39,7 @@ class LocalTap:
         leaving: why supervisord is stopping all its programs, or None if it is not.
         is_orphaned: supervisord has died, and this agent monitors the programs that still run.
         warnings: this host's warnings from the last tick.
+        ended: the ended runs from the last tick, each with the name of this host.
         recent: the latest process state changes.
     """
 
@@ -55,12 +56,15 @@ class LocalTap:
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_orphaned = False
         self.warnings: tuple[Notice, ...] = ()
+        self.ended: list[tuple[str, ProgramReport]] = []
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
     def heartbeat(self, tick: LocalTick) -> None:
         """Update the local host's state on the periodic timer, as a heartbeat does for a peer."""
         self._local.set_times(tick.remote_ms, tick.local_ms)
         self.warnings = tick.warnings
+        self._local.stall = tick.stall
+        self.ended = [(tick.address, report) for report in tick.ended]
         if not self.is_orphaned:
             self._membership.step(self._local, AddressTrigger.HEARTBEAT)
             if self._local.stream.boot is not None:

@@ -6,11 +6,13 @@ the snapshot already covers are skipped.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import assert_never
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates, stops_of
 from supvisors.core.cluster.membership import PeerLimits
+from supvisors.core.ingest.ended_runs import apply_ended_runs
 from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.protocol.inputs import (
@@ -51,6 +53,7 @@ class PeerStreams:
         limits: PeerLimits,
     ) -> None:
         self._membership = coordinator.membership
+        self.apply_ended = partial(apply_ended_runs, shared)
         self._changes = changes
         self._processes = shared.processes
         self._reports = shared.reports

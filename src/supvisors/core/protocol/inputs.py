@@ -90,6 +90,8 @@ class LocalTick:
             the local clock.
         warnings: messages about problems with this host's disk, journal and keys.
         machine: the local supervisord, and where it runs now.
+        stall: why supervisord does not respond, or '' if it does.
+        ended: runs that have ended during that stall.
     """
 
     address: str
@@ -97,6 +99,8 @@ class LocalTick:
     local_ms: int
     warnings: tuple[Notice, ...] = ()
     machine: Machine | None = None
+    stall: str = ""
+    ended: tuple[ProgramReport, ...] = ()
 
 
 @immutable
@@ -390,6 +394,7 @@ class ProbeReport:
             options, or `dies` repeatedly. `orphaned` means that supervisord is dead, and that the
             agent responds on behalf of the programs that still run.
         why: for `refused`, the configuration error in one line.
+        ended: runs that have finally ended since the agent went down.
     """
 
     address: str
@@ -397,6 +402,7 @@ class ProbeReport:
     boot: str = ""
     agent: Literal["", "runs", "stopped", "refused", "dies", "orphaned"] = ""
     why: str = ""
+    ended: tuple[ProgramReport, ...] = ()
 
 
 @immutable

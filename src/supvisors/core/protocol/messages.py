@@ -38,7 +38,7 @@ from supvisors.domain.model import (
     SupvisorsState,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, RunCommand
+from supvisors.domain.runs import BY_NOTHING, CauseCode, ProcessCause, ProgramReport, RunCommand
 
 
 @immutable
@@ -262,6 +262,8 @@ class Heartbeat:
         labels: its option `labels`.
         is_rejected: a director that it cannot reach reports that it was removed from the cluster.
         lacks_guard: its supervisord still runs a plugin that starts no fence guards.
+        stall: why its supervisord does not respond, or '' if it does.
+        ended: runs that have ended, each with its host; see `ingest/ended_runs.py`.
     """
 
     number: Count
@@ -303,6 +305,8 @@ class Heartbeat:
     labels: Labels = ()
     is_rejected: bool = False
     lacks_guard: bool = False
+    stall: str = ""
+    ended: tuple[tuple[Name, ProgramReport], ...] = ()
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""

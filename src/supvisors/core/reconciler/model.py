@@ -57,6 +57,7 @@ class Host:
         accepts_starts: it reports, follows the master, and has a supervisord that is not ending.
         drain: the command that drained it, or None.
         is_abandoned: its supervisord has died, and none has come back to adopt its programs.
+        is_stalled: its supervisord does not respond, so its agent can only stop programs.
         loading: the expected loading of its live and pending runs and of reservations, in percent.
         runs: the number of managed runs and reservations that `loading` covers.
         pending: the number of its pending runs.
@@ -75,6 +76,7 @@ class Host:
     accepts_starts: bool = False
     drain: Cause | None = None
     is_abandoned: bool = False
+    is_stalled: bool = False
     loading: int = 0
     runs: int = 0
     pending: int = 0

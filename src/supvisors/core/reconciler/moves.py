@@ -117,6 +117,8 @@ class Moves:
                     yield outcome, run
             elif status.reason is Reason.NOT_READY and slot.namespec in self._record.unproven:
                 yield outcome, run
+            elif status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
+                yield outcome, run
 
     def _has_no_service(self, failed: Slot, run: RunRecord) -> bool:
         """Return whether no service works because of a failure, and not of an operator's stop."""

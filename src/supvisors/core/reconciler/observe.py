@@ -131,8 +131,8 @@ def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
 
 def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
-    last = slot.reported(record) if host.is_gone and record.is_alive else None
-    if last is not None and last.phase not in ACTIVE_PHASES:
+    last = slot.reported(record) if host.is_gone or host.state is HostState.UNREACHABLE else None
+    if last is not None and record.is_alive and last.phase not in ACTIVE_PHASES:
         record = _with_status(cluster, record, last)  # the end was reported, but not recorded
     if record.self_fence_s and host.state is not HostState.REPORTING:
         deadline_s = fenced_s(cluster, record)

@@ -202,6 +202,7 @@ class Address:
             address.
         secret: the secret for liveness probes of its supervisord, or '' if it is unknown.
         heartbeat: its last heartbeat; None before the first, and for the local address.
+        stall: why its supervisord does not respond to its agent, or ''.
     """
 
     name: str
@@ -213,6 +214,7 @@ class Address:
     incarnation: str = ""
     secret: str = ""
     heartbeat: Heartbeat | None = None
+    stall: str = ""
     report: PeerReport = field(default_factory=PeerReport)
     liveness: Liveness = field(default_factory=Liveness)
     stream: StreamPosition = field(default_factory=StreamPosition)

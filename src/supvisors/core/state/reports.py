@@ -80,16 +80,39 @@ class Reports:
         stream.reports_seq = record.seq
         match record:
             case ProcessChanged(report=report) if report is not None:
-                self._put(host.name, report)
+                self._update(host.name, report)
             case ReportsChanged() | GroupRemoved():
                 for each in record.reports:
-                    self._put(host.name, each)
+                    self._update(host.name, each)
             case GroupsReset():
                 stream.reports_seq = max(record.seq, record.reports_seq)
                 stream.leaving = record.leaving
                 self._replace(host.name, record.reports)
             case SupervisordLeaving():
                 stream.leaving = record.mode
+
+    def end(self, host: Address, report: ProgramReport) -> bool:
+        """Store the end of a run that is ahead of the host's records; return whether it is new."""
+        known = self.of_host(host.name).get(report.namespec, ProgramReport(report.namespec))
+        run = report.run
+        if run is None or run.is_alive:
+            return False
+        if known.run is not None and known.run.is_same(run):
+            is_new = known.run.is_alive
+        else:
+            is_current = host.stream.boot in (None, run.incarnation)
+            is_new = is_current and run.run_id > known.highest_run_id
+        if is_new:
+            highest_run_id = max(known.highest_run_id, report.highest_run_id)
+            self._put(host.name, ProgramReport(report.namespec, highest_run_id, run))
+        return is_new
+
+    def _update(self, host: str, report: ProgramReport) -> None:
+        """Store the report in a record, unless `end` has overtaken that record."""
+        known = self.of_host(host).get(report.namespec, report).run
+        run = report.run
+        if not (known and run and run.is_alive and not known.is_alive and run.is_same(known)):
+            self._put(host, report)
 
     def forget(self, name: str) -> None:
         """Drop the reports of a host that was removed from the cluster."""

@@ -252,13 +252,15 @@ class CommandConnection(TapConnection):
     def line_received(self, line: dict[str, Any]) -> None:
         self._received(self, line)
 
-    def peek(self) -> list[dict[str, Any]]:
-        """Return the messages that have arrived, and leave them to be read as usual."""
+    def peek(self, action: str) -> list[dict[str, Any]]:
+        """Return the unread requests for an action, and leave them to be read as usual."""
         try:
             data = self._sock.recv(CHUNK_BYTES, socket.MSG_PEEK)
         except OSError:
             return []
-        return [_content(line) for line in (bytes(self._in) + data).split(b"\n")[:-1]]
+        lines = (bytes(self._in) + data).split(b"\n")[:-1]
+        likely = (_content(line) for line in lines if f'"{action}"'.encode() in line)
+        return [line for line in likely if line.get("do") == action]
 
     def send_warnings(self, warnings: list[dict[str, str]]) -> None:
         """Send the plugin's current warnings for `status`, if they have changed."""

@@ -31,6 +31,7 @@ class Program:
 
     Attributes:
         report: its last run and highest run ID. Only `ProgramTable` sets it.
+        changed_s: when `report` last changed.
         generation: the highest generation of any of its runs. It ends all earlier stops.
         local_stop: the stop that ended its last run. Only `ProgramTable` sets it.
         was_taken: an agent's command has stopped it, and it has not been started here since.
@@ -45,6 +46,7 @@ class Program:
 
     namespec: str
     report: ProgramReport | None = None
+    changed_s: float = 0.0
     generation: int = 0
     local_stop: LocalStop | None = None
     was_taken: bool = False
@@ -146,6 +148,7 @@ class ProgramTable:
         """Store a report that need not be published."""
         program = self.add(report.namespec)
         program.report = report
+        program.changed_s = self._monotonic_s()
         if report.run is not None and report.run.phase is Phase.STOPPED_BY_COMMAND:
             program.was_taken = True
         if (run := program.active_run) is not None and run.self_fence_s:

@@ -16,6 +16,7 @@ from typing import Final, Literal
 
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
+    ENDED_RUNS_MAX,
     HOST_FAILURES_MAX,
     Instruction,
     Instructions,
@@ -35,6 +36,7 @@ from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, LocalStop, Pro
 MASTER_WAIT_S: Final = 20
 
 _REPLACED_BY_UPDATE: Final = ACTIVE_PHASES | {Phase.CRASHED, Phase.RESTART_DUE, Phase.START_FAILED}
+_FINAL: Final = (Phase.COMPLETED, Phase.CRASHED, Phase.START_FAILED, Phase.STOPPED_BY_COMMAND)
 _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.STOPPED_BY_UPDATE}
 
 
@@ -230,8 +232,7 @@ class RunTracker:
     def is_last_run(self, namespec: str, command: RunCommand) -> bool:
         """Return whether a start or stop command has the ID of the program's latest execution."""
         run = self.run(namespec)
-        named = (command.incarnation, command.run_id)
-        return run is not None and (run.incarnation, run.run_id) == named
+        return run is not None and run.is_same(command)
 
     def stop_by_command(self, namespec: str, command: RunCommand | None = None) -> bool:
         """Record a stop that an agent commands; return whether the caller must stop the process.
@@ -432,6 +433,16 @@ class RunTracker:
             and report.run.phase not in ACTIVE_PHASES
             and self.instruction(report.namespec).is_managed
         )
+
+    def final_runs(self, since_s: float) -> list[ProgramReport]:
+        """Return the latest managed runs that ended after `since_s`, and that nothing continues."""
+        changed = [each for each in self.programs if each.changed_s >= since_s]
+        return [
+            self.programs.report(each.namespec)
+            for each in sorted(changed, key=lambda each: each.changed_s)
+            if each.run and each.run.phase in _FINAL and not each.run.is_alive
+            if self.instruction(each.namespec).is_managed
+        ][-ENDED_RUNS_MAX:]
 
     def local_stops(self) -> frozenset[str]:
         """Return the managed programs that were stopped on this host with `supervisorctl stop`.

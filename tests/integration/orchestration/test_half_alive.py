@@ -1,0 +1,94 @@
+"""Failed programs are replaced while only the agent or only the supervisord of their host works."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from tests.integration.orchestration.scenario import Program, Scenario
+
+pytestmark = pytest.mark.also_in("live-long")
+
+WEB = "shop:web"
+MAILER = "mail:mailer"
+CACHE = "store:cache"
+
+
+def test_failed_services_leave_a_blocked_supervisord_and_do_not_return(scenario: Scenario) -> None:
+    names = WEB, MAILER, CACHE
+    scenario.start(
+        *(Program(name, "gamma,beta", autorestart=True, self_fence_s=8) for name in names)
+    )
+    assert {scenario.wait_running(name) for name in names} == {"gamma"}
+    # Opening a pipe without a reader blocks `autorestart` just before its fork.
+    log = Path(scenario.supervisor("gamma").getProcessInfo(WEB)["stdout_logfile"])
+    log.unlink()
+    os.mkfifo(log)
+    try:
+        scenario.crash(WEB)
+        scenario.wait(lambda: scenario.running_on(WEB) == ["beta"], "web moves")
+        scenario.crash(MAILER)
+        scenario.wait(lambda: scenario.running_on(MAILER) == ["beta"], "the mailer moves")
+        scenario.wait_master("alpha", "beta")
+        scenario.assert_never(lambda: not scenario.running_on(CACHE), "the permit is renewed", 6)
+        for name in scenario.hosts.others("gamma"):
+            status = scenario.hosts.status(name)
+            assert status["cluster_health"] == "Degraded"
+            assert "the supervisord on gamma does not respond" in str(status["warnings"])
+    finally:
+        reader = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
+    with open(reader, "rb"):
+        scenario.wait_master()
+        scenario.check_eventually(
+            lambda: scenario.hosts.status("alpha")["cluster_health"] == "Healthy", "recovery"
+        )
+    assert [scenario.starts(name) for name in names] == [2, 2, 1]
+    assert "ECANCELED" in scenario.supervisor("gamma").getProcessInfo(WEB)["spawnerr"]
+    assert [scenario.wait_running(name) for name in names] == ["beta", "beta", "gamma"]
+
+
+def test_starts_and_stops_complete_on_a_member_with_a_frozen_supervisord(
+    scenario: Scenario,
+) -> None:
+    scenario.start(
+        Program(WEB, "gamma,beta"),
+        Program(MAILER, "gamma,beta", start_sequence=0),
+        options="cluster = star\ndirectors = alpha",
+    )
+    assert scenario.wait_running(WEB) == "gamma"
+    scenario.hosts.signal_supervisord("gamma", signal.SIGSTOP)
+    try:
+        scenario.supvisors("alpha").start_process("CONFIG", MAILER, "", False)
+        scenario.supvisors("alpha").stop_process(WEB, False)
+        scenario.wait(lambda: scenario.running_on(MAILER) == ["beta"], "the mailer starts")
+        scenario.wait_shown(WEB, "STOPPED", "alpha", "beta")
+        assert not scenario.running_on(WEB)
+    finally:
+        scenario.hosts.signal_supervisord("gamma", signal.SIGCONT)
+    scenario.check_eventually(
+        lambda: scenario.starts(WEB) == scenario.starts(MAILER) == 1, "nothing else starts"
+    )
+
+
+def test_master_acts_on_runs_that_end_while_their_agent_is_down(scenario: Scenario) -> None:
+    scenario.hold("shop:migrate")
+    scenario.start(
+        Program("shop:migrate", "gamma", kind="init job"),
+        Program(WEB, "beta", start_sequence=2),
+        Program(MAILER, "gamma,beta"),
+    )
+    assert scenario.wait_running("shop:migrate") == scenario.wait_running(MAILER) == "gamma"
+    scenario.stop_agents("gamma")
+    scenario.release("shop:migrate")
+    scenario.crash(MAILER)
+    scenario.wait_silent("gamma")
+    assert scenario.wait_running(WEB) == scenario.wait_running(MAILER) == "beta"
+
+    scenario.start_agents("gamma")
+    scenario.wait_master()
+    scenario.check_eventually(
+        lambda: [*map(scenario.starts, ("shop:migrate", WEB, MAILER))] == [1, 1, 2], "no repetition"
+    )
