@@ -16,7 +16,7 @@ from tests.support.cli.harness import BASE, write
 
 XML = '<root><application name="shop">{}</application></root>'
 TOGETHER = "<failover>together</failover>"
-FENCE = "<self_fence>30</self_fence>"
+FENCE = "<self_fence>auto</self_fence>"
 
 
 def suggested(

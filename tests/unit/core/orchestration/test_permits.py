@@ -74,4 +74,5 @@ def test_stopwaitsecs_counts_only_on_a_host_without_a_guard_even_for_a_pending_r
     cluster.ask_master("start_process", WEB)
     assignment = cluster.core.table.get(slot_key(WEB))
     assert isinstance(assignment, Assignment)
-    assert (assignment.run.address, assignment.run.fence_wait_s) == ("beta", pytest.approx(wait_s))
+    assert assignment.run.address == "beta"
+    assert assignment.run.fence_wait_s == pytest.approx(wait_s)
