@@ -31,9 +31,14 @@ def why_not_as_root(
     if has_other_users:
         return "the command would run as root, but may be meant for a program of another user"
     words = re.findall(r"""[^\s'"=;&|<>()]+""", " ".join(argv))  # also those after `sh -c`
-    for word in {shutil.which(argv[0], path=search_path) or argv[0], *argv, *words}:
+    commands = filter(None, (shutil.which(word, path=search_path) for word in words))
+    for word in {*commands, *argv, *words}:
         with contextlib.suppress(OSError, ValueError):  # the word is no file
             path = os.path.join(os.path.abspath(directory), word)
-            if exposed(path, ()) or (os.path.isfile(path) and os.stat(path).st_mode & stat.S_IWOTH):
+            if exposed(path, ()) or (os.path.isfile(path) and _is_shared(os.stat(path))):
                 return "the command would run as root, but another user can change its files"
     return ""
+
+
+def _is_shared(file: os.stat_result) -> bool:
+    return bool(file.st_mode & stat.S_IWOTH or (file.st_gid and file.st_mode & stat.S_IWGRP))

@@ -82,6 +82,8 @@ def test_missing_command_is_reported_at_its_line_together_with_invalid_rules(
         ("command = true", False),
         ("command = true\n[program:web]\ncommand = true\nuser = nobody", True),
         ("command = sh -c 'exec %(here)s/script'", True),
+        ("command = sh -c script", True),
+        ("command = sh %(here)s/shared", True),
         ("command = sh %(here)s/script\nallow_root = true", False),
     ],
 )
@@ -89,9 +91,13 @@ def test_check_as_root_needs_allow_root_if_another_user_is_involved(
     tmp_path: Path, lines: str, is_skipped: bool
 ) -> None:
     shutil.chown(write(tmp_path, "", "script"), "nobody")
+    shutil.chown(write(tmp_path, "", "shared"), group=65534)
+    (tmp_path / "script").chmod(0o755)
+    (tmp_path / "shared").chmod(0o664)
     text = f'<root><application name="db"><program name="db">{EXEC}</program></application></root>'
     options = f"[supvisors]\nrules_file = {write(tmp_path, text, 'rules.xml')}\n"
     program = "[program:db]\ncommand = sleep 1\ndirectory = /\n"
+    program += f'environment = PATH="{tmp_path}:/usr/bin:/bin"\n'
     conf = write(tmp_path, f"{BASE}{options}{program}{SECTION}{lines}\n")
     found = examine_section(supervisor_conf.read(str(conf)))
     assert not found.faults
