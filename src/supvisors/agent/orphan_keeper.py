@@ -13,6 +13,7 @@ import os
 import signal
 import time
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import Any, Final
 
 from supvisors.agent.tap_frames import DoneFrame
@@ -34,6 +35,7 @@ from supvisors.domain.runs import BY_SELF_FENCE, Instructions, ProcessCause
 from supvisors.supervision.liveness_probe import ProbeEndpoint, ProbePort
 from supvisors.supervision.pid_table import PidEntry, PidTableReplacedError, start_time, survivors
 from supvisors.supervision.process_group import ProcessGroup
+from supvisors.supervision.process_tree import ProcessTree
 from supvisors.supervision.runs.tracker import RunTracker
 
 #: How often the processes are polled, in addition to the notifications from their pidfds.
@@ -189,8 +191,14 @@ class OrphanKeeper:
 
         They are stopped at once, because their permit is no longer renewed.
         """
+        tree = None
         for name in self._runs.permit.take_fenced():
-            entry = self._orphans[name]
+            family = ProcessGroup(self._orphans[name].pid)
+            with contextlib.suppress(OSError):
+                tree = tree or ProcessTree()
+                family.add_descendants(tree)
+            entry = replace(self._orphans[name], descendants=family.descendants)
+            self._orphans[name] = entry
             try:
                 entry.stop()
             except OSError as error:
@@ -288,11 +296,7 @@ class OrphanKeeper:
         with contextlib.suppress(OSError, AttributeError):
             fd = os.pidfd_open(entry.pid)
             self._fds[name] = fd
-            self._loop.add_reader(fd, self._on_exit, name)
-
-    def _on_exit(self, name: str) -> None:
-        self._forget_fd(name)  # it stays readable while descendants are left
-        self._poll()
+            self._loop.add_reader(fd, self._poll)
 
     def _kill_after_timeout(self, entry: PidEntry) -> None:
         """Kill the process if it is still running after `stopwaitsecs`, as supervisord would."""
@@ -317,12 +321,13 @@ class OrphanKeeper:
         if self._is_closed:
             return
         for name, entry in list(self._orphans.items()):
-            if entry.is_running():
+            if start_time(entry.pid) == entry.started:
                 continue
             self._forget_fd(name)
             if name not in self._groups and self._ends_group(entry):
                 self._stop_group(entry)
-            if name not in self._groups or not self._groups[name].has_members():
+            has_members = name in self._groups and self._groups[name].has_members()
+            if not has_members and not entry.is_running():
                 del self._orphans[name]
                 self._report_exit(self._infos[name])
         if not self._orphans:

@@ -95,6 +95,7 @@ class _Programs:
         self._pipes: dict[int, tuple[int, ...]] = {}
         self._stop_signals: dict[int, int] = {}
         self._members: set[int] = set()
+        self._supervisord_group = _group_of(os.getppid())
 
     def __bool__(self) -> bool:
         return bool(self._pipes)
@@ -121,10 +122,11 @@ class _Programs:
             children = set(_children(pending.pop())) - self._members
             self._members |= children
             pending += children
-            for pid in children:
-                if _group_of(pid) == pid and pid not in self._pipes:
+            for group_id in set(map(_group_of, children)) - {0, self._supervisord_group}:
+                is_theirs = group_id in self._members or not _group_of(group_id)  # or has no leader
+                if is_theirs and group_id not in self._pipes:
                     with suppress(OSError):  # a lack of descriptors must not kill the programs
-                        self._pipes[pid] = killing_pipe(pid)
+                        self._pipes[group_id] = killing_pipe(group_id)
         return len(self._pipes) > count
 
     def stop(self) -> None:

@@ -45,8 +45,8 @@ class PidEntry:
             the HTTP server and event listeners.
         stopping: a stop is in progress.
         run: the run that it belongs to, or None for the agent.
-        descendants: during a health restart, the PID and start time of each descendant. They count
-            as part of the process, even after it has exited.
+        descendants: during a health restart or a self-fenced run's stop, the PID and start time of
+            each descendant. They count as part of the process, even after it has exited.
         cause: that of its stop if it is `stopping`, otherwise that of its start.
     """
 

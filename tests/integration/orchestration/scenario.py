@@ -48,6 +48,7 @@ class Program:
             job with the rules `wait_exit` and `required`.
         autorestart: Supervisor's option, or None for its default.
         has_wrapper: it runs as the child of a shell, with `stopasgroup`.
+        leaves_group: it runs as the child of a shell, in a process group of its own.
         within_s: above 0, the deadline of a readiness check that fails after `hold_readiness`.
     """
 
@@ -65,6 +66,7 @@ class Program:
     within_s: int = 0
     requires: str = ""
     restart_limit: int | None = None
+    leaves_group: bool = False
 
     @property
     def application(self) -> str:
@@ -100,6 +102,8 @@ class Program:
         command = f"{sys.executable} -IS {HERE / 'program.py'} {directory} %(ENV_HOST)s {kind}"
         if self.has_wrapper:
             command = f"sh -c '{command}; true'\nstopasgroup = true"
+        if self.leaves_group:
+            command = f"sh -c 'setsid {command}; true'"
         autorestart = "" if self.autorestart is None else f"autorestart = {self.autorestart}\n"
         return (
             f"[program:{self.name}]\ncommand = {command}\n"

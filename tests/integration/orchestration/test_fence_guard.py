@@ -84,6 +84,17 @@ def test_killed_guard_kills_its_process_and_accepts_no_other(stack: ExitStack) -
         guarded.start()
 
 
+def test_descendant_is_killed_although_the_leader_of_its_group_has_exited(stack: ExitStack) -> None:
+    guarded = Guarded(stack, PERMIT_S)
+    os.kill(guarded.guard.pid, signal.SIGSTOP)  # it must not see the leader
+    shell = psutil.Process(guarded.start("bash", "-c", "set -m; true | sleep 600 & wait").pid)
+    wait_for(lambda: [each.name() for each in shell.children()] == ["sleep"], "only it is left")
+    (child,) = shell.children()
+    stack.callback(kill, child)
+    os.kill(guarded.guard.pid, signal.SIGCONT)
+    wait_for(lambda: not alive(child.pid), "it is killed")
+
+
 def test_guard_sends_the_stop_signal_if_supervisord_does_not(stack: ExitStack) -> None:
     guarded = Guarded(stack, 6)
     assert guarded.start(stop_signal=signal.SIGUSR1).wait(TIMEOUT_S) == -signal.SIGUSR1

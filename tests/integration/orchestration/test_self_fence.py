@@ -19,7 +19,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.integration.orchestration.scenario import Program, Scenario
+from tests.integration.orchestration.scenario import THREE_HOSTS, Program, Scenario
 from tests.support.live.cluster import pause
 
 pytestmark = [pytest.mark.also_in("live-long"), pytest.mark.also_in("soak")]
@@ -101,6 +101,24 @@ def test_program_is_fenced_while_both_daemons_are_frozen_or_dead(scenario: Scena
     scenario.wait_master()
     assert scenario.recorded("duplicate", DB) == []
     assert scenario.starts(DB) == 3
+
+
+@pytest.mark.parametrize("event", ["restart", "crash", "dead supervisord"])
+def test_replacement_waits_for_a_child_that_has_left_the_process_group(
+    scenario: Scenario, event: str
+) -> None:
+    scenario.hold(DB)
+    program = Program(DB, self_fence_s=60, stop_wait_s=2, leaves_group=True)
+    scenario.start(program, names=THREE_HOSTS if event == "dead supervisord" else ("alpha",))
+    host = scenario.wait_running(DB)
+    if event == "restart":
+        scenario.supvisors(host).restart_application("CONFIG", "shop", False)
+    elif event == "crash":
+        os.kill(scenario.supervisor(host).getProcessInfo(DB)["pid"], signal.SIGKILL)
+    else:
+        scenario.hosts.signal_supervisord(host, signal.SIGKILL)
+    scenario.wait_recorded("started", DB, 2)
+    assert scenario.recorded("duplicate", DB) == []
 
 
 @pytest.mark.parametrize("names", [("alpha",), ("alpha", "beta", "gamma")], ids=len)

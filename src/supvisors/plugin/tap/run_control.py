@@ -136,8 +136,8 @@ class RunControl:
         self._read_renewals = guard.wrap(read_renewals, None)
         self._socket_directory = socket_directory
         self._on_trigger = on_trigger
-        #: The processes that were stopped for being UNHEALTHY, and have not been spawned again.
-        self._unhealthy: dict[ProcessHooks, ProcessGroup] = {}
+        #: The UNHEALTHY and self-fenced processes that are being stopped, with their descendants.
+        self._families: dict[ProcessHooks, ProcessGroup] = {}
         #: All restarts in one iteration of supervisord's loop share one scan of /proc.
         self._tree: ProcessTree | None = None
 
@@ -194,7 +194,7 @@ class RunControl:
         self.detect_shutdown()
         if self._remainders and time.monotonic() >= self._next_poll_s:
             self._poll_remainders()
-        if self._unhealthy:
+        if self._families:
             self._respawn_unhealthy()
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
@@ -447,9 +447,7 @@ class RunControl:
         ):
             return self.tracker.health.restart_delay_s(hooks.namespec, execution)
         self._guard.log("warn", f"stopping {hooks.namespec}: {run.health_reason}")
-        self._unhealthy[hooks] = ProcessGroup(hooks.process.pid)
-        self._add_descendants(self._unhealthy[hooks])
-        hooks.descendants = self._unhealthy[hooks].descendants
+        self._record_family(hooks)
         with hooks.causes.attributed_to(ProcessCause(CauseCode.UNHEALTHY, run.health_reason)):
             hooks.process.stop()
         return None
@@ -469,8 +467,8 @@ class RunControl:
         return True
 
     def _respawn_unhealthy(self) -> None:
-        for hooks in [each for each in self._unhealthy if not each.process.pid]:
-            del self._unhealthy[hooks]
+        for hooks in [each for each in self._families if not each.process.pid]:
+            del self._families[hooks]
             namespec = hooks.namespec
             if self.tracker.health.is_restarting(namespec) and self.tracker.respawn(namespec):
                 hooks.causes.is_counted_restart = True
@@ -507,9 +505,14 @@ class RunControl:
                 )
             case ProcessStates.FATAL:
                 tracker.gave_up(namespec, hooks.start_error())
-        if state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
-            self._check_gone(namespec)
+        self._observe_stop(hooks, state)
         return restarts
+
+    def _observe_stop(self, hooks: ProcessHooks, state: int) -> None:
+        if state == ProcessStates.STOPPING and self._is_self_fenced(hooks.namespec):
+            self._record_family(hooks)
+        elif state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
+            self._check_gone(hooks.namespec)
 
     def _check_gone(self, namespec: str) -> None:
         """Record that a program has no process left, unless its process group still has members."""
@@ -530,6 +533,7 @@ class RunControl:
 
         This applies to services, to programs with `killasgroup`, and to those with health checks.
         Checks test all of a program's processes, so they add the descendants in other groups.
+        So does `self_fence`, because no part of such a program may run twice.
 
         Args:
             status: the leader's wait status.
@@ -539,12 +543,13 @@ class RunControl:
         """
         process = hooks.process
         config = process.config
-        group = self._unhealthy.get(hooks) or ProcessGroup(pid)
+        group = self._families.get(hooks) or ProcessGroup(pid)
         instruction = self.tracker.instruction(hooks.namespec)
-        is_checked = instruction.has_checks or hooks in self._unhealthy
+        is_checked = instruction.has_checks or hooks in self._families
         # `stopasgroup` implies `killasgroup`.
         owns_group = is_checked or (instruction.is_managed and config.killasgroup)
-        if not (owns_group or instruction.is_service):
+        owns_family = is_checked or self._is_self_fenced(hooks.namespec)
+        if not (owns_group or owns_family or instruction.is_service):
             return False
         is_stopping = bool(process.state == ProcessStates.STOPPING)
         is_unwanted = instruction.keeps_running or (is_checked and hooks.is_adopted)
@@ -554,12 +559,12 @@ class RunControl:
         is_crash = not is_expected and status != UNKNOWN_STATUS
         if not (is_stopping or is_unwanted or is_crash):
             return False
-        pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS) if is_checked)
+        pipes = (process.pipes.get(name) for name in ("stdin", *CHANNELS) if owns_family)
         if in_use := [pipe for pipe in pipes if pipe is not None and has_other_end(pipe)]:
             self._add_descendants(group, in_use)
         if not group.exists():
             return False
-        if is_checked or instruction.is_service or config.stopasgroup:
+        if owns_family or instruction.is_service or config.stopasgroup:
             group.send(config.stopsignal, skips_group=is_stopping and config.stopasgroup)
         kill_s = (hooks.stopped_s if is_stopping else time.monotonic()) + config.stopwaitsecs
         remainder = _Remainder(hooks.namespec, group, kill_s, finish if is_stopping else None)
@@ -567,6 +572,16 @@ class RunControl:
         if len(self._remainders) == 1:
             self._schedule_poll()
         return is_stopping
+
+    def _is_self_fenced(self, namespec: str) -> bool:
+        run = self.tracker.run(namespec)
+        return run is not None and run.self_fence_s > 0
+
+    def _record_family(self, hooks: ProcessHooks) -> None:
+        """Find a process's descendants before it is stopped, while it is still their ancestor."""
+        self._families[hooks] = ProcessGroup(hooks.process.pid)
+        self._add_descendants(self._families[hooks])
+        hooks.descendants = self._families[hooks].descendants
 
     def _has_remainder(self, namespec: str) -> bool:
         return any(remainder.namespec == namespec for remainder in self._remainders)
