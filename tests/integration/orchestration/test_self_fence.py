@@ -97,6 +97,7 @@ def test_program_is_fenced_while_both_daemons_are_frozen_or_dead(scenario: Scena
     scenario.hosts.signal_supervisord(host, signal.SIGKILL)
     os.kill(agent, signal.SIGKILL)
     wait_replaced(scenario, host)
+    scenario.hosts.kill_host(host)
     scenario.boot(host)
     scenario.wait_master()
     assert scenario.recorded("duplicate", DB) == []
