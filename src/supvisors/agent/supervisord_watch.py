@@ -150,7 +150,7 @@ class SupervisordWatch:
         last = self._core.local_run(name)
         if name not in self._endings and not (last and last.is_same(run) and not last.is_alive):
             facts = [("process", name), ("why", cause.text)]
-            self._log.write("warn", "ending a run in place of supervisord", facts)
+            self._log.write("warn", "stopping a process because supervisord hangs", facts)
             self._link.leave_stop(name, RunCommand(run.incarnation, run.run_id), cause)
             self._endings[name] = _Ending(run)
 

@@ -40,7 +40,7 @@ def describe_moves(rules: _Rules, kinds: Mapping[str, ProgramKind]) -> list[str]
     moves = [_describe(n, rules.application(n), each, one_shots[n]) for n, each in groups.items()]
     return moves + [
         f"A host stops the self-fenced programs of {group} after {min(times_s)} s without contact "
-        f"to the master. If it fails, they can start elsewhere after about "
+        f"with the master. If that host fails, they can start elsewhere after about "
         f"{max(times_s) * FENCE_MARGIN:.0f} s."
         for group, times_s in fenced.items()
     ]
