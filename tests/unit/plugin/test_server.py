@@ -262,6 +262,16 @@ def test_send_fails_after_the_agent_disconnects(tap: Tap) -> None:
     assert not commands.send({"n": 1})
 
 
+def test_last_commands_of_a_dead_agent_are_read_although_a_response_fails(tap: Tap) -> None:
+    peer = tap.commands()
+    peer.send_frames({"do": "stop"})
+    peer.close()
+    assert tap.listener.commands is not None
+    tap.listener.commands.send({"type": "done"})
+    tap.loop.until(lambda: tap.listener.commands is None)
+    assert [line for _, line in tap.received] == [{"do": "stop"}]
+
+
 def test_command_is_received_while_the_stream_is_blocked(tap: Tap) -> None:
     tap.stream()
     tap.append(500, fill="x" * 20_000)

@@ -148,6 +148,8 @@ class TapConnection:
         self.fill()
         try:
             sent = self._sock.send(memoryview(self._out)[:CHUNK_BYTES])
+        except BrokenPipeError:  # `_read` closes the connection, after the agent's last commands
+            sent = len(self._out)
         except OSError as error:
             if error.errno not in RETRY_ERRNOS:
                 self.close()
