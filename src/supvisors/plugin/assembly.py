@@ -155,6 +155,8 @@ class Assembly:
         if monotonic_ns() / 1e9 < self._heartbeat_s + AGENT_SILENCE_S:
             return []
         ended = self.runs.tracker.final_runs(self._heartbeat_s - AGENT_SILENCE_S)
+        for report in ended:
+            self.runs.tracker.failover.release(report.namespec)
         return list(map(report_to_json, ended))
 
     def _check_stops_before_forks(self) -> None:

@@ -72,7 +72,7 @@ _REJECTIONS: Final = {
     Rejection.NOT_HOME: (
         "{0} has failover in the rules and may belong on another host, and this command cannot "
         "ask the master. Hint: run 'supvisors start {0}' on a director. Without a master, start it "
-        "on the host that last ran it, or run 'supvisors start {0} --here'"
+        "on the host that last ran it, or run 'supvisors start {0} --here', which needs the agent"
     ),
     Rejection.NO_PERMIT: (
         "{0} has self_fence in the rules, and this host has no permit yet. Hint: if this lasts, "

@@ -80,6 +80,17 @@ class FailoverPolicy:
         was_here = instruction.is_assigned_here or self._programs.get(namespec).run is not None
         return None if was_here and not has_left else Rejection.NOT_HOME
 
+    def release(self, namespec: str) -> None:
+        """Record that a probe response lists the end of a program, so the master may replace it.
+
+        An application stays here while one of its programs runs, or has an unreported stop.
+        """
+        unit = (self._programs.get(i.namespec) for i in self._unit_of(namespec) if not i.is_held)
+        stays = any(each.local_stop or (each.run and each.run.is_alive) for each in unit)
+        program = self._programs.get(namespec)
+        if not stays and self.interrupted_run(program):
+            program.is_released = True
+
     def interrupted_run(self, program: Program) -> Run | None:
         """Return the ended run of a service that the master retries, restarts or moves."""
         run = program.run
@@ -114,6 +125,7 @@ class FailoverPolicy:
 
         A member receives the stop command of a move before the master has chosen the new host.
         """
-        was_taken = self._programs.get(instruction.namespec).was_taken
-        is_moving = was_taken and not instruction.is_assigned_here
+        program = self._programs.get(instruction.namespec)
+        is_moving = program.was_taken and not instruction.is_assigned_here
+        is_moving |= program.is_released and not self._conditions.has_master
         return not instruction.is_held and (is_moving or bool(instruction.assigned_to))

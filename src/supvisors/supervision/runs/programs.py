@@ -35,6 +35,7 @@ class Program:
         generation: the highest generation of any of its runs. It ends all earlier stops.
         local_stop: the stop that ended its last run. Only `ProgramTable` sets it.
         was_taken: an agent's command has stopped it, and it has not been started here since.
+        is_released: since its last start, a probe response has let the master replace it.
         is_autostart_over: `autostart` does not apply until its group is added again.
         has_process, is_running: its active run has a process, and that process is RUNNING.
         spawned_s: when its current or last process was spawned or adopted.
@@ -50,6 +51,7 @@ class Program:
     generation: int = 0
     local_stop: LocalStop | None = None
     was_taken: bool = False
+    is_released: bool = False
     is_autostart_over: bool = False
     has_process: bool = False
     is_running: bool = False
@@ -172,7 +174,7 @@ class ProgramTable:
     def begin(self, namespec: str, run: Run) -> None:
         """Make a new run the program's last one."""
         program = self.add(namespec)
-        program.was_taken = False
+        program.was_taken = program.is_released = False
         program.is_autostart_over = True
         program.generation = max(program.generation, run.generation)
         self.set_local_stop(program, None)

@@ -288,9 +288,10 @@ class RunTracker:
         """Record the stop of a program for which `is_between_runs` is true; see `stop_locally`."""
         program = self.programs.get(namespec)
         if run := self.failover.interrupted_run(program):
-            was_taken = program.was_taken
+            # This run only carries the stop, and is never spawned.
+            before = program.was_taken, program.is_released
             self.programs.begin_successor(program, run)
-            program.was_taken = was_taken  # this run only carries the stop, and is never spawned
+            program.was_taken, program.is_released = before
         self.stop_locally(namespec, caller, is_trusted=is_trusted)
 
     # --- what happens to the process -------------------------------------------------------

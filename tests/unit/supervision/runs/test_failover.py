@@ -48,3 +48,25 @@ def test_service_can_be_stopped_while_its_restart_waits_for_the_master(runs: Run
     assert runs.is_between_runs(WEB)
     runs.stop_between_runs(WEB, None, is_trusted=True)
     assert runs.local_stops() == {WEB}
+
+
+def test_crashed_service_cannot_start_in_place_once_a_probe_has_listed_it(runs: RunTracker) -> None:
+    runs.conditions.is_connected = lambda: False
+    runs.exited(WEB, is_expected=False, autorestarts=False)
+    runs.gone(WEB)
+    assert runs.failover.why_not_in_place(WEB) is None
+    runs.failover.release(WEB)
+    runs.stop_between_runs(WEB, None, is_trusted=True)
+    assert runs.failover.why_not_in_place(WEB) is Rejection.NOT_HOME
+    runs.gone(WEB)
+    assert runs.start_by_command(WEB, RunCommand("boot", 9)) is None
+    assert runs.failover.why_not_in_place(WEB) is None
+
+
+def test_listed_service_can_start_in_place_if_its_application_cannot_move(runs: RunTracker) -> None:
+    assert runs.start_by_command(JOB, RunCommand("boot", 2)) is None
+    runs.conditions.is_connected = lambda: False
+    runs.exited(WEB, is_expected=False, autorestarts=False)
+    runs.gone(WEB)
+    runs.failover.release(WEB)
+    assert runs.failover.why_not_in_place(WEB) is None
