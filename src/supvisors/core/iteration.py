@@ -110,10 +110,12 @@ class Iteration:
     def _orchestrate(self, is_tick: bool) -> None:
         """Start and stop programs as needed, and update the cluster state (such as OPERATION)."""
         coordinator = self._coordinator
+        # A master keeps its role during a reload, and a stalled reload may never end.
+        is_stuck = self._tap.leaving == "reload" and bool(self._addresses.local.stall)
         trigger = self._orchestrator.advance(
             self._system_state.state,
             may_act=not (coordinator.leadership.has_rival or coordinator.membership.is_nats_down),
-            stays=self._tap.leaving is None,
+            stays=self._tap.leaving is None or is_stuck,
             is_tick=is_tick,
         )
         if trigger is not None and not self._is_too_soon(trigger):

@@ -50,6 +50,25 @@ def test_failed_services_leave_a_blocked_supervisord_and_do_not_return(scenario:
     assert [scenario.wait_running(name) for name in names] == ["beta", "beta", "gamma"]
 
 
+def test_service_is_not_replaced_while_an_old_plugin_may_respawn_it(scenario: Scenario) -> None:
+    programs = (Program(name, "gamma,beta", autorestart=True) for name in (WEB, MAILER))
+    scenario.start(*programs, plugin="old_plugin")
+    assert scenario.wait_running(WEB) == scenario.wait_running(MAILER) == "gamma"
+    log = Path(scenario.supervisor("gamma").getProcessInfo(WEB)["stdout_logfile"])
+    log.unlink()
+    os.mkfifo(log)
+    try:
+        scenario.crash(WEB)
+        scenario.wait(lambda: "not respond" in str(scenario.hosts.status("alpha")), "the stall")
+        scenario.crash(MAILER)
+        scenario.wait(lambda: scenario.running_on(MAILER) == ["beta"], "the mailer moves")
+    finally:
+        reader = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
+    with open(reader, "rb"):
+        assert scenario.wait_running(WEB) == "gamma"
+    assert scenario.starts(WEB) == scenario.starts(MAILER) == 2
+
+
 def test_starts_and_stops_complete_on_a_member_with_a_frozen_supervisord(
     scenario: Scenario,
 ) -> None:
@@ -71,6 +90,25 @@ def test_starts_and_stops_complete_on_a_member_with_a_frozen_supervisord(
     scenario.check_eventually(
         lambda: scenario.starts(WEB) == scenario.starts(MAILER) == 1, "nothing else starts"
     )
+
+
+def test_master_keeps_working_if_its_supervisord_stalls_in_a_reload(scenario: Scenario) -> None:
+    scenario.start(
+        Program(WEB, "alpha"),
+        Program(MAILER, "beta"),
+        names=("alpha", "beta"),
+        options="cluster = star\ndirectors = alpha",
+    )
+    assert [scenario.wait_running(name) for name in (WEB, MAILER)] == ["alpha", "beta"]
+    scenario.hold(WEB)
+    scenario.hosts.signal_supervisord("alpha", signal.SIGHUP)
+    scenario.wait_shown(WEB, "STOPPING", "beta")
+    scenario.hosts.signal_supervisord("alpha", signal.SIGSTOP)
+    try:
+        scenario.crash(MAILER)
+        scenario.wait_recorded("started", MAILER, 2)
+    finally:
+        scenario.hosts.signal_supervisord("alpha", signal.SIGCONT)
 
 
 def test_master_acts_on_runs_that_end_while_their_agent_is_down(scenario: Scenario) -> None:

@@ -491,7 +491,7 @@ class Orchestrator:
 
         Args:
             may_act: this host knows no rival master and is not cut off from the cluster.
-            stays: the local supervisord is neither shutting down nor reloading.
+            stays: the local supervisord is neither shutting down nor about to complete a reload.
         """
         self._follow_leadership(state)
         self._collect_changes()

@@ -423,7 +423,8 @@ def _previous_run_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status
     pause_s = 0.0
     reason = Reason.START_REJECTED
     if is_updating and host.state is HostState.REPORTING:
-        if not host.accepts_starts and not host.is_abandoned:
+        may_move = host.is_stalled and slot.rule.has_failover  # `autostart` could duplicate others
+        if not (host.accepts_starts or host.is_abandoned or may_move):
             return Status(State.WAITING, Reason.UPDATE_IN_PROGRESS, run.address)
         pause_s = 0.0 if run.address in slot.candidates else UPDATE_WAIT_S
         reason = Reason.UPDATE_IN_PROGRESS
