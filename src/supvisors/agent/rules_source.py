@@ -15,6 +15,7 @@ from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
 from supvisors.config import ConfigError, Settings
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
@@ -93,6 +94,8 @@ class RulesSource:
         self._parsed: tuple[RulesRecord, ClusterRules | None] = (NO_STORED_RULES, None)
         #: The inodes and change times of the local files, and their digest or None if invalid.
         self._file_digest: tuple[list[tuple[int, int]], str | None] = ([], None)
+        self._edited_paths: Sequence[str] = ()
+        self._worker = DiskWorker("rules") if settings().has_rules_files else None
 
     def set_stored(self, stored: RulesRecord) -> None:
         """Record the cluster-wide rules that are now active on this host."""
@@ -204,22 +207,12 @@ class RulesSource:
         """
         settings = self._settings()
         stored = self.stored
-        paths = find_files(settings) if stored.timestamp else []
-        if not paths:
+        if self._worker is None or not stored.timestamp:
             return
-        try:
-            version = [(status.st_ino, status.st_ctime_ns) for status in map(os.stat, paths)]
-            if all(ns < self._edited_after_ns for _, ns in version):
-                return
-            if version != self._file_digest[0]:
-                files = {path: read_file(path) for path in paths}
-                rules = _parse_or_none(files, settings.rule_names, settings)
-                self._file_digest = version, rules.digest if rules is not None else None
-        except OSError:
-            return  # deleting the file is a valid way to use only the stored rules
+        self._worker.refresh(self._read_edited_files)
+        file = " ".join(self._edited_paths)
         # The stored digest can be from a release with other defaults.
-        if self._file_digest[1] != (self.parse(stored) or stored).digest:
-            file = " ".join(paths)
+        if file and self._file_digest[1] != (self.parse(stored) or stored).digest:
             yield Notice(
                 "rules_file_not_applied",
                 f"the rules file {file} is not in use, and differs from the rules that the cluster "
@@ -227,6 +220,20 @@ class RulesSource:
                 f"run 'supvisors rules apply' on {settings.local.name} to see the differences and "
                 "apply your edits. If the file is merely outdated, delete it",
             )
+
+    def _read_edited_files(self) -> None:
+        settings = self._settings()
+        paths = find_files(settings)
+        try:
+            version = [(status.st_ino, status.st_ctime_ns) for status in map(os.stat, paths)]
+            is_edited = any(ns >= self._edited_after_ns for _, ns in version)
+            if is_edited and version != self._file_digest[0]:
+                files = {path: read_file(path) for path in paths}
+                rules = _parse_or_none(files, settings.rule_names, settings)
+                self._file_digest = version, rules.digest if rules is not None else None
+        except OSError:
+            is_edited = False  # deleting the file is a valid way to use only the stored rules
+        self._edited_paths = paths if is_edited else ()
 
     def host_warnings(self) -> Iterator[Notice]:
         """Yield warnings if the active rules do not fit the cluster's current options or hosts.

@@ -42,6 +42,11 @@ class DiskWorker:
                 self.is_behind = True
                 self._queue.put(lambda: None)  # in case the thread has caught up just now
 
+    def refresh(self, operation: Callable[[], object]) -> None:
+        """Run a periodic operation, or skip it while the disk hangs."""
+        if not self.is_behind:
+            self.run(operation)
+
     def close(self) -> None:
         """End the thread after the pending operations."""
         self._queue.put(None)

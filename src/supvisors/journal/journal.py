@@ -96,6 +96,7 @@ class Journal:
         self._pages = paging.PageReader(
             self.directory, self._tail, self._report_corruption, log, deliver
         )
+        self._size_bytes = 0
         self._spooler = DiskWorker("spool")
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
@@ -224,13 +225,17 @@ class Journal:
         self._pages.submit(paging.IncarnationRequest((address, boot, after), count, respond))
 
     def size_bytes(self) -> int:
-        """Return the total size of the journal's files."""
+        """Return the total size of the journal's files, as last measured if the disk hangs."""
+        self._spooler.refresh(self._measure)
+        return self._size_bytes
+
+    def _measure(self) -> None:
         size = 0
         with suppress(OSError):
             for name in os.listdir(self.directory):
                 with suppress(FileNotFoundError):
                     size += os.lstat(os.path.join(self.directory, name)).st_size
-        return size
+        self._size_bytes = size
 
     def warnings(self) -> list[Notice]:
         """Return the current warnings for the operator."""

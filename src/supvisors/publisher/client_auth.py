@@ -12,6 +12,7 @@ from typing import Any, Final
 import zmq
 
 from supvisors.bus.zmq.curve import KEY_PROPERTY, CurveSecurity
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.keys import Keys, KeysError, KeyStore
 
@@ -32,7 +33,8 @@ class ClientAuth:
         self.context: zmq.Context[Any] = zmq.Context()
         self._log = log
         self._store = KeyStore(state_dir)
-        self._keys = keys
+        self._keys = self._stored_keys = keys
+        self._worker = DiskWorker("client keys")
         self._authorised_keys = frozenset(keys.clients.values())
         self._security = CurveSecurity(self.context, keys, local, log)
 
@@ -55,14 +57,8 @@ class ClientAuth:
             The keys that were removed, whose connections must be closed. If keys were added, the
             result also contains `REFUSED`, so that rejected clients reconnect immediately.
         """
-        try:
-            keys = self._store.reload(self._keys)
-        except KeysError as error:
-            self._log.write(
-                "warn", "cannot reload the client keys, keeping the previous keys", [("why", error)]
-            )
-            return frozenset()
-        if keys is None:
+        self._worker.refresh(self._read_keys)
+        if (keys := self._stored_keys) is self._keys:
             return frozenset()
         before = self._authorised_keys
         self._keys = keys
@@ -74,7 +70,16 @@ class ClientAuth:
         self._log.write("info", "client keys reloaded", facts)
         return gone | {REFUSED} if added else gone
 
+    def _read_keys(self) -> None:
+        try:
+            self._stored_keys = self._store.reload(self._stored_keys) or self._stored_keys
+        except KeysError as error:
+            self._log.write(
+                "warn", "cannot reload the client keys, keeping the previous keys", [("why", error)]
+            )
+
     def close(self) -> None:
         """Release the ZeroMQ context. The port must be closed first."""
+        self._worker.close()
         self._security.close()
         self.context.term()

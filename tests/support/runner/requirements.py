@@ -128,6 +128,7 @@ _NODE = "install Node.js 20.19 or newer with npm, then run 'make setup'"
 REQUIREMENTS = {
     "root": Requirement(lambda: os.geteuid() == 0, "run the tests as root"),
     "mount": Requirement(_can_mount, "run the tests as root (a container must be privileged)"),
+    "fuse": Requirement(lambda: os.access("/dev/fuse", os.W_OK), "run 'modprobe fuse'"),
     "open-files": Requirement(
         lambda: resource.getrlimit(resource.RLIMIT_NOFILE)[1] >= 4096,
         "raise the hard limit on open files (ulimit -Hn) to 4096",

@@ -5,20 +5,25 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import subprocess
+import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 import zmq
 
+from supvisors.agent.rules_source import RulesSource
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq import engine as engine_module
 from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.core.protocol.messages import Fence, RosterEntry
+from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.daemon.position_file import PositionFile
@@ -28,6 +33,7 @@ from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from supvisors.publisher.service import EventService
+from supvisors.rules import parse_rules
 from supvisors.storage import background_save
 from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
@@ -38,6 +44,7 @@ from tests.support.journal.harness import LARGE, JournalHarness, RecordingLog, n
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.ports import internal_port
 from tests.support.publisher.synchronised import Source
+from tests.support.settings import parse
 
 pytestmark = pytest.mark.needs("mount")
 
@@ -279,3 +286,57 @@ def test_the_log_file_reports_how_many_lines_it_lost(
     assert last.endswith("info saved")
     printed = capsys.readouterr()
     assert (printed.out.count("info lost"), printed.err) == (3, "")
+
+
+@contextmanager
+def _hanging(path: Path) -> Iterator[None]:
+    """Cover a directory with a file system that has no server. Fail if the block waits for it."""
+    with open("/dev/fuse", "r+b", buffering=0) as device:
+        options = "fd=0,rootmode=40000,user_id=0,group_id=0"
+        command = ["mount", "-cin", "-t", "fuse", "-o", options, "none", str(path)]
+        subprocess.run(command, stdin=device, check=True)
+        rescue = threading.Timer(10, device.close)
+        rescue.start()
+        try:
+            yield
+            assert not device.closed, "the caller has waited for the disk"
+        finally:
+            rescue.cancel()
+            device.close()
+            subprocess.run(["umount", "-cil", path], check=True)
+
+
+@pytest.mark.needs("fuse")
+def test_host_is_added_without_waiting_for_a_key_store_that_hangs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine_module, "KEY_RELOAD_DELAY_S", 0)
+    store = KeyStore(str(tmp_path))
+    store.init()
+    entry = RosterEntry("beta", 1, "127.0.0.1", internal_port(), new_pair()[0], time.time_ns())
+
+    async def scenario() -> None:
+        async with _engine(store) as engine:
+
+            def has_key() -> bool:
+                engine.poll()
+                return not engine.shared_warnings()
+
+            with _hanging(tmp_path):
+                engine.update_roster([entry])
+                assert not has_key()
+            await _until(has_key)
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.needs("fuse")
+def test_warnings_do_not_wait_for_a_rules_file_that_hangs(tmp_path: Path) -> None:
+    path = tmp_path / "rules.xml"
+    path.write_text("invalid")
+    settings = parse({"address_list": "<a>127.0.0.1", "rules_file": str(path)}, identifier="a")[0]
+    rules = parse_rules(b"<root/>", path.name, None)[0]
+    source = RulesSource(lambda: settings, rules, replace(NO_STORED_RULES, timestamp=1))
+    warnings = wait_for(lambda: list(source.file_warnings()), "the file differs")
+    with _hanging(tmp_path):
+        assert list(source.file_warnings()) == warnings

@@ -26,6 +26,7 @@ from supvisors.core.protocol.inputs import RemovalReported
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
 from supvisors.daemon.connection_inspector import can_identify_peers
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice, as_hint
 from supvisors.keys import Keys, KeysError, KeyStore
@@ -83,8 +84,10 @@ class ZmqEngine:
         self._key_timer: asyncio.TimerHandle | None = None
         self._recent = RecentCounts()
         self._handle = agent.handle_fact
-        self._keys = keys[0] if keys else None
+        self._keys = self._stored_keys = keys[0] if keys else None
         self._store = keys[1] if keys else None
+        #: Only this thread uses `_store`, and changes `_stored_keys` and `_unsaved_keys`.
+        self._worker = DiskWorker("keys")
         self._peers = dict.fromkeys(peer.name for peer in peers)
         self._removal_timers: dict[str, asyncio.TimerHandle] = {}
         #: by address, why this host cannot connect to it
@@ -161,18 +164,10 @@ class ZmqEngine:
         """Save pending key changes, and activate the stored keys if they have changed."""
         if self._store is None or self._keys is None or self._security is None:
             return
-        for name, (write, _) in list(self._unsaved_keys.items()):
-            self._write_key(name, write)
         for name, key in self._security.pop_rotated_keys().items():
             self._write_key(name, partial(self._store.activate_pending, name, key))
-        try:
-            keys = self._store.reload(self._keys)
-        except KeysError as error:
-            self._log.write(
-                "warn", "cannot reload the host keys, keeping the previous keys", [("why", error)]
-            )
-            return
-        if keys is None:
+        self._worker.refresh(self._sync_keys)
+        if (keys := self._stored_keys) is None or keys is self._keys:
             return
         is_ours = keys.public != self._keys.public
         self._keys = keys
@@ -184,8 +179,22 @@ class ZmqEngine:
         elif gone:
             self.bus.rebind_publisher()
 
+    def _sync_keys(self) -> None:
+        for name, (write, _) in list(self._unsaved_keys.items()):
+            self._try_write(name, write)
+        try:
+            if self._store and self._stored_keys:
+                self._stored_keys = self._store.reload(self._stored_keys) or self._stored_keys
+        except KeysError as error:
+            self._log.write(
+                "warn", "cannot reload the host keys, keeping the previous keys", [("why", error)]
+            )
+
     def _write_key(self, name: str, write: Callable[[], None]) -> None:
         """Change the stored key of an address. A failure is retried after each heartbeat."""
+        self._worker.run(partial(self._try_write, name, write))
+
+    def _try_write(self, name: str, write: Callable[[], None]) -> None:
         has_failed = self._unsaved_keys.pop(name, None) is not None
         try:
             write()
@@ -205,7 +214,7 @@ class ZmqEngine:
         for entry in others:
             self._unlinked.pop(entry.name, None)
             self._pending.pop(entry.name, None)
-            self._unsaved_keys.pop(entry.name, None)
+            self._worker.run(partial(self._unsaved_keys.pop, entry.name, None))
             if (timer := self._removal_timers.pop(entry.name, None)) is not None:
                 timer.cancel()
                 self.bus.remove(entry.name)
@@ -292,7 +301,7 @@ class ZmqEngine:
                 as_hint(error.hint),
                 name,
             )
-            for name, (_, error) in self._unsaved_keys.items()
+            for name, (_, error) in self._unsaved_keys.copy().items()
         )
         return [*self.bus.bind_warnings(), *unsaved, *lacking, *self._unlinked.values()]
 
@@ -342,6 +351,7 @@ class ZmqEngine:
         if self._authenticator is not None:
             self._authenticator.close()
         self._connection_guard.close()
+        self._worker.close()
         if self._security is not None:
             self._security.close()
 
