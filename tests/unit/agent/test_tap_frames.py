@@ -99,6 +99,7 @@ def test_hello_frame_is_decoded_with_all_fields() -> None:
         "plugin": "0.1.0",
         "supervisor": "4.3.0",
         "python": "3.11.2",
+        "has_fence_guard": True,
         "classic": {
             "plugin_file": "b.conf",
             "plugin_options": ("event_port",),
