@@ -16,7 +16,7 @@ from supvisors.core.orchestration.orchestrator import Orchestrator
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.protocol.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import Address
+from supvisors.core.state.address import ISOLATED_STATES, Address
 from supvisors.core.state.address_set import EVERY_ADDRESS, NO_ADDRESSES, AddressSet
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import in_order, reports_on
@@ -288,10 +288,12 @@ class SelfReport:
             lost = tuple(losses[name] for name in sorted(losses))
             return lost, self._losses.last_known_states(silent), None
         # Only the master's loss records are valid. A follower sends just those that it has reported
-        # to the master, in case the master missed them. Without a master it sends all, because the
-        # requester may be elected, and then declares the losses before it can ask for reports.
-        is_follower = is_ours and self._leadership.master not in (None, self._local)
+        # to the master, in case the master missed them.
+        is_follower = is_ours and not self._leadership.leads
         known = self._losses.reported_to_master if is_follower else self._addresses.set_of(losses)
+        if self._leadership.master is None:
+            # The next master declares a fenced host lost before it can ask for reports.
+            known |= self._addresses.set_of(losses) & self._addresses.in_state(*ISOLATED_STATES)
         page_lost = (known - AddressSet.parse(had.lost)).first(PAGE_HOSTS)
         page_silent = (silent - AddressSet.parse(had.silent)).first(PAGE_HOSTS)
         return (
