@@ -121,7 +121,7 @@ class Assembly:
         supervisord = self._supervisord
         self._guard.wrap(self._register_servers, None)()
         self._guard.wrap(self._forward_log_reopening, None)()
-        self._guard.wrap(self._check_stops_before_forks, None)()
+        self._guard.wrap(self._hook_left_stops, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._has_stopped_group)
         update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
@@ -159,29 +159,36 @@ class Assembly:
             self.runs.tracker.failover.release(report.namespec)
         return list(map(report_to_json, ended))
 
-    def _check_stops_before_forks(self) -> None:
-        """Fail the spawn of a run that the agent has ended while supervisord was stalled.
+    def _hook_left_stops(self) -> None:
+        """Apply the stops that the agent has left during a stall, wherever supervisord resumes.
 
-        An earlier check would not do, because Supervisor opens the log files just before it forks.
+        The exit of such a run is not a crash, and its spawn must fail. An earlier check would not
+        do, because Supervisor opens the log files just before it forks.
         """
         options = self._supervisord.options
         fork = options.fork
-        has_unread_stop = self._guard.wrap(self._has_unread_stop, False)
+        reap = self._supervisord.reap
+        left_stops = self._guard.wrap(self._left_stops, {})
 
         def fork_unless_stopped() -> Any:
-            if has_unread_stop():
+            if (hooks := hooks_of(self._spawning)) and hooks.namespec in left_stops():
                 raise OSError(errno.ECANCELED, os.strerror(errno.ECANCELED))
             return fork()
 
-        options.fork = fork_unless_stopped
+        def stop_and_reap(*arguments: Any, **keywords: Any) -> Any:
+            if self._actions is not None:
+                for stop in left_stops().values():
+                    self._guard.wrap(self._actions.perform, None)(stop)
+            return reap(*arguments, **keywords)
 
-    def _has_unread_stop(self) -> bool:
+        options.fork = fork_unless_stopped
+        self._supervisord.reap = stop_and_reap
+
+    def _left_stops(self) -> dict[str, dict[str, Any]]:
+        """Return the unread stops that have no deadline, by namespec."""
         commands = self._commands()
-        hooks = hooks_of(self._spawning)
-        if commands is None or hooks is None:
-            return False
-        stops = (line for line in commands.peek("stop") if "until_ns" not in line)
-        return any(line.get("namespec") == hooks.namespec for line in stops)
+        stops = commands.peek("stop") if commands is not None else ()
+        return {line["namespec"]: line for line in stops if "until_ns" not in line}
 
     def _why_absent(self) -> str:
         return str(self._directory.problem or self._program.why_absent())

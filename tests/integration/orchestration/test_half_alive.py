@@ -50,6 +50,25 @@ def test_failed_services_leave_a_blocked_supervisord_and_do_not_return(scenario:
     assert [scenario.wait_running(name) for name in names] == ["beta", "beta", "gamma"]
 
 
+def test_resumed_supervisord_reports_no_crash_or_conflict_for_a_moved_service(
+    scenario: Scenario,
+) -> None:
+    scenario.start(Program(WEB, "gamma,beta", autorestart=True))
+    assert scenario.wait_running(WEB) == "gamma"
+    scenario.hosts.signal_supervisord("gamma", signal.SIGSTOP)
+    try:
+        scenario.supvisors("alpha").restart_process("CONFIG", WEB, "", False)
+        scenario.wait(lambda: scenario.running_on(WEB) == ["beta"], "web moves")
+    finally:
+        scenario.hosts.signal_supervisord("gamma", signal.SIGCONT)
+    scenario.wait_master()
+    scenario.check_eventually(
+        lambda: scenario.hosts.status("alpha")["cluster_health"] == "Healthy", "recovery"
+    )
+    assert "stopped: web" in scenario.supervisor("gamma").readLog(0, 0)
+    assert "CONCILIATION" not in scenario.hosts.supvisors_states("alpha")
+
+
 def test_service_is_not_replaced_while_an_old_plugin_may_respawn_it(scenario: Scenario) -> None:
     programs = (Program(name, "gamma,beta", autorestart=True) for name in (WEB, MAILER))
     scenario.start(*programs, plugin="old_plugin")

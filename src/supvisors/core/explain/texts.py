@@ -716,6 +716,8 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
         return _why_not_allowed(cluster, slot, host)
     known = cluster.host(host)
     found = obstacle(cluster, slot, host, failed_hosts)
+    if known.is_stalled:
+        return "has a supervisord that does not respond"
     if (link := broken_link(cluster, [host])) or found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
         return f"gets no commands, because {link}" if link else _UNAVAILABLE[known.state]
     if found is Obstacle.FAILED:
@@ -770,7 +772,7 @@ def _why_not_allowed(cluster: Cluster, slot: Slot, host: str) -> str:
 
 
 _UNAVAILABLE: Final[Mapping[HostState, str]] = {
-    HostState.REPORTING: "does not follow the master yet, or its supervisord is ending or hangs",
+    HostState.REPORTING: "does not follow the master yet, or its supervisord is ending",
     HostState.LATE: "has not reported in time",
     HostState.UNREACHABLE: "has no agent at the moment",
     HostState.LOST: "is not running",
