@@ -202,11 +202,10 @@ def is_held_up(cluster: HistoryView, causes: Causes, slot: Slot, at_s: float) ->
         ):
             return True
     last = slot.last_ended(at_s)
-    kinds = {cause.kind for cause in causes.current(slot, at_s)}
     is_first_start = (
         last is None
         or slot.ready_s(last) == NEVER
-        or bool(kinds & {*ORDERED, Kind.ORDERED_FAILOVER})
+        or any(c.kind in (*ORDERED, Kind.ORDERED_FAILOVER) for c in causes.current(slot, at_s))
         or any(last.start_s <= each.known_s for each in causes.failovers[slot.application])
     )
     for other in cluster.members(slot.application):
