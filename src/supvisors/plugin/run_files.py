@@ -5,8 +5,8 @@
 - `local_stops.json` names the managed programs that were stopped with `supervisorctl stop`. It is
   updated in the background, and only prevents `autostart`, so a stale copy cannot start anything.
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
-  next supervisord starts a program. So it never holds a run that a later one has followed, even
-  after a power cut, and no start has to wait for the disk.
+  next supervisord starts a program. In between it holds only the runs that an update has stopped,
+  until they are replaced. The master may still count those as stopped by an operator.
 
 A forked child does the writing. A disk that hangs then cannot block supervisord, and supervisord
 stays free of threads. The child runs as the agent's user, who owns the directory.
@@ -62,6 +62,7 @@ class RunFiles:
         self._directory = ""
         self._uid = 0
         self._saved_stops: frozenset[str] | None = frozenset()
+        self._saved_runs: Sequence[ProgramReport] = ()
         self._next_write_s = 0.0
         self._writer_pid = 0
         self._writer_path = ""
@@ -139,14 +140,20 @@ class RunFiles:
             self._next_write_s = time.monotonic() + WRITE_SPACING_S
             self._start_writer(LOCAL_STOPS, sorted(stops))
 
+    def save_runs(self, runs: Sequence[ProgramReport]) -> None:
+        """Save ended runs in the background, if they changed and no other write is in progress."""
+        if runs != self._saved_runs and not self._writer_pid:
+            self._saved_runs = runs
+            self._start_writer(ENDED_RUNS, [report_to_json(each) for each in runs] or None)
+
     def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
         """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
         if not self._wait():
             return
         self._next_write_s = 0.0
         self.save_stops(stops)
-        if self._wait() and ended_runs:
-            self._start_writer(ENDED_RUNS, [report_to_json(each) for each in ended_runs])
+        if self._wait():
+            self.save_runs(ended_runs)
             self._wait()
 
     def finish(self, _pid: int, status: int) -> None:

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import signal
+from contextlib import closing
+from xmlrpc.client import ServerProxy
 
 import pytest
+from supervisor.xmlrpc import SupervisorTransport
 
 from tests.integration.orchestration.scenario import Program, Scenario
 
@@ -87,6 +90,25 @@ def test_manually_started_program_survives_update_while_agents_are_down(scenario
         lambda: scenario.starts("lab:probe") == 2 and scenario.running_on("lab:probe"),
         "lab:probe runs again",
     )
+
+
+def test_program_returns_with_a_host_that_died_before_it_reported_an_update(
+    scenario: Scenario,
+) -> None:
+    scenario.start(Program("shop:db", "gamma"))
+    scenario.wait_running("shop:db")
+    directory = scenario.hosts.by_name["gamma"].directory
+    transport = SupervisorTransport(None, None, f"unix://{directory}/supervisor.sock")
+    updater = ServerProxy("http://127.0.0.1", transport).supervisor  # an update uses one connection
+    updater.stopProcessGroup("shop")
+    with closing(transport.connection):
+        scenario.wait_shown("shop:db", "STOPPED", "alpha", "beta")
+        scenario.stop_agents("gamma")
+        updater.removeProcessGroup("shop")
+    scenario.wait((directory / "state/ended_runs.json").exists, "the end of the update is saved")
+    scenario.hosts.kill_host("gamma")
+    scenario.boot("gamma")
+    scenario.wait_recorded("started", "shop:db", 2)
 
 
 @pytest.mark.long("live-long")

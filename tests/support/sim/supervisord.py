@@ -184,6 +184,8 @@ class Supervisord:
     def _append(self, record: TapRecord, before: tuple[ProcessInfo, ...]) -> None:
         self._ring.append((record, before))
         self._files.local_stops = self.runs.local_stops()
+        if self.leaving != "shutdown" and not self.is_dead:
+            self._files.ended_runs = tuple(self.runs.programs.updated.values())
         self._on_record(record)
 
     def _publish_reports(self) -> None:

@@ -198,6 +198,7 @@ class RunControl:
             self._respawn_unhealthy()
         self._tree = None
         self.files.save_stops(self.tracker.local_stops())
+        self.files.save_runs(tuple(self.tracker.programs.updated.values()))
 
     def fence(self) -> None:
         """Stop the `self_fence` programs whose permit from the master has expired.

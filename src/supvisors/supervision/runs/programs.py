@@ -79,11 +79,12 @@ class Program:
 class ProgramTable:
     """Holds the records, begins and ends their runs, and collects the reports to be published.
 
-    The two attributes spare supervisord from visiting all programs in each iteration of its loop.
+    The attributes spare supervisord from visiting all programs in each iteration of its loop.
 
     Attributes:
         self_fenced: the `self_fence_s` of each active run that has one, by namespec.
         stops_version: changes whenever the `local_stop` of a program does.
+        updated: the reports of the last runs whose local stop has turned out to be an update.
     """
 
     def __init__(self, incarnation: str, monotonic_s: Callable[[], float]) -> None:
@@ -95,6 +96,7 @@ class ProgramTable:
         self._dropped_run_id = 0
         self.self_fenced: dict[str, int] = {}
         self.stops_version = 0
+        self.updated: dict[str, ProgramReport] = {}
 
     def __iter__(self) -> Iterator[Program]:
         return iter(list(self._programs.values()))
@@ -120,6 +122,7 @@ class ProgramTable:
             self.set_local_stop(program, None)
             self._dropped_run_id = max(self._dropped_run_id, program.highest_run_id)
             self._changed[program.namespec] = None
+            self.updated.pop(program.namespec, None)
             del self._programs[program.namespec]
             if len(self._programs) == PROGRAMS_MAX:
                 return
@@ -174,6 +177,7 @@ class ProgramTable:
     def begin(self, namespec: str, run: Run) -> None:
         """Make a new run the program's last one."""
         program = self.add(namespec)
+        self.updated.pop(namespec, None)
         program.was_taken = program.is_released = False
         program.is_autostart_over = True
         program.generation = max(program.generation, run.generation)

@@ -394,12 +394,16 @@ class RunTracker:
             program.is_autostart_over = False
             if program.run is None:
                 continue
-            if caller is not None and program.local_stop == LocalStop(caller):
+            was_stopped = caller is not None and program.local_stop == LocalStop(caller)
+            if was_stopped:
                 self.programs.set_local_stop(program, None)
             elif program.run.phase not in _REPLACED_BY_UPDATE:
                 continue
             self.programs.forget_process(program)
             self.programs.update(program, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
+            if was_stopped and self.instruction(program.namespec).is_managed:
+                report = ProgramReport(program.namespec, 0, replace(program.run, is_alive=False))
+                self.programs.updated[program.namespec] = report
 
     def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
         """Record that supervisord begins to stop all programs, for a shutdown or reload.
