@@ -40,7 +40,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
     [
         ("mesh", 14062),
         *(("star", seed) for seed in (14002, 23126, 25018)),
-        *(("nats", seed) for seed in (14060, 14069, 15020, 15037, 16002, 16039, 23143)),
+        *(("nats", seed) for seed in (14060, 14069, 15020, 15037, 16002, 16039, 23143, 25054)),
     ],
 )
 def test_seed_that_once_found_a_bug_has_no_failure(world: str, seed: int) -> None:

@@ -65,6 +65,8 @@ class HostLosses:
         #: The hosts that any peer has announced as lost, and the announcing peers for each.
         self._claimed = NO_ADDRESSES
         self._claimants: dict[Address, AddressSet] = {}
+        #: The hosts that this agent has announced as lost. That applies again if it is elected.
+        self._announced = NO_ADDRESSES
         #: The master whose declarations are shown, and the hosts for which they may have changed.
         self._followed_master: Address | None = None
         self._unapplied = NO_ADDRESSES
@@ -137,7 +139,9 @@ class HostLosses:
         self._loaded |= peer.as_set
         self._lost -= peer.as_set
         self._unapplied |= peer.as_set
-        if self.known.pop(peer.name, None) is not None and leads:
+        was_lost = self.known.pop(peer.name, None) is not None
+        if (was_lost and leads) or peer in self._announced:
+            self._announced -= peer.as_set
             self._outbox.emit(AppendRecord(HostRecovered(peer.name)))
 
     def forget(self, peer: Address) -> None:
@@ -149,6 +153,7 @@ class HostLosses:
         self._loaded -= peer.as_set
         self._adopted -= peer.as_set
         self._claimed -= peer.as_set
+        self._announced -= peer.as_set
         self._unapplied -= peer.as_set
 
     # --- declaring losses ------------------------------------------------------------------
@@ -172,12 +177,16 @@ class HostLosses:
         declared = []
         for peer in self._addresses.of((due & self._gone) - self._membership.orphaned):
             if peer.name in self.known:
-                self._outbox.emit(AppendRecord(self.known[peer.name]))
+                self._announce(peer, self.known[peer.name])
             elif is_certain(peer) and (lost := self._loss_record(peer, wall_ns)) is not None:
-                self._outbox.emit(AppendRecord(lost))
+                self._announce(peer, lost)
                 self._apply(peer, lost)
                 declared.append(peer)
         return declared
+
+    def _announce(self, peer: Address, lost: HostLost) -> None:
+        self._announced |= peer.as_set
+        self._outbox.emit(AppendRecord(lost))
 
     def follow_master(self, master: Address, wall_ns: int) -> None:
         """Mark the processes of the hosts that the master has declared dead as ended.
@@ -217,7 +226,7 @@ class HostLosses:
         self._reported[master.incarnation] = reported | due
         for peer in self._addresses.of(due):
             lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
-            self._outbox.emit(AppendRecord(lost))
+            self._announce(peer, lost)
 
     def _loss_record(self, peer: Address, wall_ns: int) -> HostLost | None:
         """Return the record that declares a host lost, with the host's last process states.
