@@ -245,7 +245,9 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
         for key, status in reported.items()
         if status is not None and not status.addresses and workload.rules.is_managed(key[0])
     }
-    expected = {key: _expected(each, whys.get(":".join(key))) for key, each in reported.items()}
+    expected = {
+        key: _expected(each, whys.get(":".join(key)), history) for key, each in reported.items()
+    }
     done = {namespec for namespec, why in whys.items() if why is not None and _is_shown_done(why)}
     if untrue := sorted(namespec for namespec in done if not has_completed(history, namespec)):
         return [f"{name} shows {untrue} as completed"]
@@ -400,11 +402,17 @@ def _failing(status: ApplicationStatus, lacking: Mapping[str, bool]) -> Applicat
     return replace(status, major_failure=major, minor_failure=minor)
 
 
-def _expected(status: ProcessStatus | None, why: ProcessExplanation | None) -> ProcessStatus | None:
+def _expected(
+    status: ProcessStatus | None, why: ProcessExplanation | None, history: History
+) -> ProcessStatus | None:
     """Return the status of a process. One that is down is FATAL if it cannot be started."""
     if status is None or why is None:
         return status
-    reasons = (Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.START_OVERDUE)
+    reasons = [Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.START_OVERDUE]
+    name = f"{status.application_name}:{status.process_name}"
+    last = next((run for run in reversed(history.runs) if run.program == name), None)
+    if last is not None and last.ending is Ending.START_FAILED:
+        reasons.append(Reason.BACK_OFF)  # even if a clock that is ahead has dated a stop later
     if any(slot.state is State.UNSCHEDULABLE or slot.reason in reasons for slot in why.slots):
         return replace(status, state=ProcessState.FATAL, expected_exit=True)
     return status
