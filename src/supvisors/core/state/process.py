@@ -19,6 +19,7 @@ from supvisors.core.protocol.inputs import ProcessChanged
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_set import NO_ADDRESSES, AddressSet
 from supvisors.core.state.application_table import Share
+from supvisors.domain.immutable import replace
 from supvisors.domain.model import (
     DEFAULT_TIMING,
     FAILED_HEALTH,
@@ -305,6 +306,12 @@ class Process:
         self.forced = {**self.forced, address: lost}
         if lost.is_declared:
             self.lost_ns = max(self.lost_ns, lost.at_ns)
+
+    def last_known(self, address: Address) -> ProcessInfo:
+        """Return a host's report, or the end of the process if that is known without a report."""
+        end = self.forced.get(address)
+        info = self.infos[address]
+        return info if end is None or end.is_declared else replace(info, state=end.state)
 
     def put_health(self, address: Address, health: HealthStatus | None) -> None:
         """Store the health of the process on a host, or remove it if `health` is None."""

@@ -285,8 +285,8 @@ class ProcessTable:
         return listed
 
     def infos_of(self, address: Address) -> tuple[ProcessInfo, ...]:
-        """Return the last reported state of each process on a host, by application and name."""
-        return tuple(process.infos[address] for process in self.known_to(address))
+        """Return the last known state of each process on a host, by application and name."""
+        return tuple(process.last_known(address) for process in self.known_to(address))
 
     def lose(self, address: Address, at_ns: int, left: bool = False) -> list[Process]:
         """Set the assumed state of every process that was alive on a lost host.
