@@ -168,7 +168,7 @@ class Assembly:
         options = self._supervisord.options
         fork = options.fork
         reap = self._supervisord.reap
-        left_stops = self._guard.wrap(self._left_stops, {})
+        left_stops = self._guard.wrap(self._left_stops, dict[str, Any]())
 
         def fork_unless_stopped() -> Any:
             if (hooks := hooks_of(self._spawning)) and hooks.namespec in left_stops():

@@ -315,7 +315,8 @@ class Moves:
         if not is_ready or (cause.kind is CauseKind.MOVE and cause.address not in hosts):
             return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
         delays = filter(None, (delayed_replacement(cluster, s, run, cause) for s, run in live))
-        return next(delays, Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause))
+        moving = Status(State.OUTDATED, Reason.APPLICATION_MOVES, cause=cause)
+        return min(delays, key=lambda s: (s.state is State.OUTDATED, s.reason), default=moving)
 
 
 def _is_due(status: Status) -> bool:
