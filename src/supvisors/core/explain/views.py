@@ -164,7 +164,7 @@ class Views:
             self._is_ordered(other) or other.status.cause == status.cause
             for other in self._control_loop.samples(application_of(outcome.slot.namespec))
             if other.own_status.state in IN_PROGRESS
-            and other.slot.start_order < outcome.slot.start_order
+            and other.slot.rule.start_order < outcome.slot.rule.start_order
         )
         return outcome if is_in_sequence else replace(outcome, status=outcome.own_status)
 

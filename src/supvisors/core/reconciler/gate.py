@@ -40,7 +40,7 @@ def apply_start_gate(
 ) -> Iterator[Outcome]:
     """Yield each outcome, with a new status if other programs hold back its start."""
     gate = _Gate(application, outcomes)
-    for outcome in sorted(outcomes, key=lambda each: each.slot.start_order):
+    for outcome in sorted(outcomes, key=lambda each: each.slot.rule.start_order):
         status = gate.holds(outcome) or _awaiting_retry(cluster, application, outcome)
         result = replace(outcome, status=status) if status else outcome
         gate.add(result)
@@ -53,7 +53,7 @@ class _Gate:
     def __init__(self, application: Application, outcomes: Sequence[Outcome]) -> None:
         self._application = application
         serving = [each.slot for each in outcomes if _is_in_service(each)]
-        self._last_in_service = max((slot.start_order for slot in serving), default=0)
+        self._last_in_service = max((slot.rule.start_order for slot in serving), default=0)
         self._served_pools = {slot.program for slot in serving if application.rule.is_spread} - {""}
         self._last_to_end = _last_to_end(application, outcomes)
         #: By the cause of each restart, a program that it is still stopping.
@@ -94,11 +94,11 @@ class _Gate:
         may_get_host = is_first or (slot.home is not None and self._last_to_end)
         if not is_startable and not (outcome.status.state is State.UNSCHEDULABLE and may_get_host):
             return None
-        if _is_late_replica(outcome) and slot.start_order < self._last_in_service:
+        if _is_late_replica(outcome) and slot.rule.start_order < self._last_in_service:
             return Status(State.ABSENT, Reason.HOST_JOINED_LATE, slot.replica)
         is_failover = _is_due_to_round(self._application, slot)
         blocker = self._failed if is_first else self._failed_job if is_failover else None
-        if blocker and blocker.slot.start_order < slot.start_order < math.inf:
+        if blocker and blocker.slot.rule.start_order < slot.rule.start_order < math.inf:
             return Status(State.BLOCKED, Reason.EARLIER_PROGRAM, blocker.slot.namespec, cause)
         if stopping := self._awaited_stop(outcome):
             if stopping.status.reason is Reason.HOST_UNREACHABLE:
@@ -106,7 +106,7 @@ class _Gate:
             return Status(State.WAITING, Reason.PROGRAM_STOPPING, stopping.slot.namespec, cause)
         # After a move, the later programs were stopped for the next attempt, so they follow it.
         for other in (self._retried if is_failover else None, self._in_progress):
-            if other and other.slot.start_order < slot.start_order:
+            if other and other.slot.rule.start_order < slot.rule.start_order:
                 return Status(State.WAITING, Reason.EARLIER_PROGRAM, other.slot.namespec, cause)
         if (earlier := self._application.earlier_application) and cause.kind in AUTOMATIC_STARTS:
             return Status(State.WAITING, Reason.EARLIER_APPLICATION, earlier, cause)

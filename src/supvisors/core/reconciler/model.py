@@ -270,13 +270,9 @@ class Slot:
         return self.program or self.namespec
 
     @property
-    def start_order(self) -> float:
-        return self.rule.start_order
-
-    @property
     def wait_order(self) -> tuple[float, int]:
         """A sort key that puts it after the programs for which its start may wait."""
-        return self.start_order, self.requires_depth
+        return self.rule.start_order, self.requires_depth
 
     @property
     def stop_order(self) -> tuple[float, ...]:

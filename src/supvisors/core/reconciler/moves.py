@@ -125,7 +125,7 @@ class Moves:
         attempts = failed.assignment.restart_attempts if failed.assignment else 0
         was_working = run.has_started or run.cause.kind is CauseKind.CRASH
         is_new = self._unit.failed_homes() or (was_working and attempts < HOST_FAILURES_MAX)
-        has_stopped = any(_is_stopped(slot) for slot in self._slots if slot.start_order < math.inf)
+        has_stopped = any(_is_stopped(s) for s in self._slots if s.rule.start_order < math.inf)
         return not any(map(_may_work, self._outcomes)) and bool(is_new or not has_stopped)
 
     def _leave_home(

@@ -328,7 +328,7 @@ class _Plan:
         busy = [outcome.slot for outcome in self.outcomes if outcome.status.state in IN_PROGRESS]
         # A replica that does not work goes first, so that a failure costs no replica that works.
         outdated = sorted(self._in_state(State.OUTDATED), key=is_outdated_and_late, reverse=True)
-        for outcome in sorted(outdated, key=lambda each: each.slot.start_order):
+        for outcome in sorted(outdated, key=lambda each: each.slot.rule.start_order):
             slot = outcome.slot
             cause = outcome.status.cause
             is_evacuated = cause.kind in EVACUATIONS
@@ -430,7 +430,7 @@ def _fails_rolling_restart(outcome: Outcome) -> bool:
 def _are_related(*slots: Slot) -> bool:
     """Return whether two programs do the same work, or one may wait for the other to start."""
     first, second = sorted(slots, key=lambda slot: slot.wait_order)
-    is_ordered = first.start_order < second.start_order or second.requires_depth > 0
+    is_ordered = first.rule.start_order < second.rule.start_order or second.requires_depth > 0
     return first.pool == second.pool or (is_ordered and first.rule.required)
 
 
