@@ -185,10 +185,10 @@ class Assembly:
         self._supervisord.reap = stop_and_reap
 
     def _left_stops(self) -> dict[str, dict[str, Any]]:
-        """Return the unread stops that have no deadline, by namespec."""
+        """Return the unread stops of `TapLink.leave_stop`, which have the ID 0, by namespec."""
         commands = self._commands()
         stops = commands.peek("stop") if commands is not None else ()
-        return {line["namespec"]: line for line in stops if "until_ns" not in line}
+        return {line["namespec"]: line for line in stops if line.get("id") == 0}
 
     def _why_absent(self) -> str:
         return str(self._directory.problem or self._program.why_absent())
