@@ -13,6 +13,7 @@ import shutil
 import socket
 import ssl
 import stat
+import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -119,7 +120,8 @@ def read_tls(section: ConfSection, settings: HttpSettings) -> tuple[bytes, bytes
 @contextmanager
 def _in_memory(content: bytes) -> Iterator[str]:
     """Yield a path with this content, because `ssl` loads certificates only from paths."""
-    with open(os.memfd_create("pem"), "wb", buffering=0) as file:
+    directory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None  # not all builds have memfd
+    with tempfile.TemporaryFile(buffering=0, dir=directory) as file:
         file.write(content)
         yield f"/proc/self/fd/{file.fileno()}"
 
