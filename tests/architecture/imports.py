@@ -127,7 +127,7 @@ ALLOWED = {
         "zmq",
     ),
     "agent.handlers": _allow(
-        "agent.dump api text.unknown_names "
+        "agent.dump api text.signal_names text.unknown_names "
         "core journal domain rules.checks rules.summary rules.table wire",
         "msgspec",
     ),

@@ -129,6 +129,8 @@ class CommandRunner:
                 call.reply(result=result.result(self._context().view))
             case handlers.Deferred():
                 self.defer(call, result)
+            case handlers.Parallel():
+                self._defer_all(call, result)
             case handlers.Computation():
                 task = asyncio.create_task(self._compute(result, call.reply, call.by))
                 self._computations.add(task)
@@ -168,6 +170,25 @@ class CommandRunner:
         self._handle_input(
             core_input if isinstance(core_input, RemoteQuery) else replace(core_input, by=call.by)
         )
+
+    def _defer_all(self, call: Invocation, command: handlers.Parallel[object]) -> None:
+        """Run all parts. The command is never repeated, because some parts may have succeeded."""
+        pending = set(command.parts)
+        errors = {}
+
+        def collect(name: str, *, result: object = None, fault: str = "", text: str = "") -> None:
+            pending.remove(name)
+            if fault:
+                errors[name] = handlers.CommandRejectedError(fault, text)
+            if not pending:
+                try:
+                    call.reply(result=command.make_result(errors))
+                except handlers.CommandRejectedError as error:
+                    call.fail(error)
+
+        for name, make_input in command.parts.items():
+            part = Invocation(f"{call.request} {name}", call.method, (), partial(collect, name))
+            self.defer(part, handlers.Deferred(make_input))
 
     def complete(self, outcome: CompleteRequest) -> None:
         """Send the reply to a waiting caller, now that the core has finished its command."""

@@ -136,7 +136,7 @@ def _arguments(call: RunLocal) -> dict[str, object]:
         arguments["extra_args"] = call.argument
     elif call.action == "renew":
         arguments["since_s"] = float(call.argument)
-    elif call.action == "tail":
+    elif call.action in ("tail", "signal"):
         arguments["argument"] = call.argument
     return arguments
 

@@ -178,6 +178,7 @@ _EXCLUSIVE: Final = (
     ("here", "strategy"),
     ("rolling", "args"),
 )
+_SIGNAL = Parameter("signal", str, "A name such as `HUP`, or a number.", is_text_or_number=True)
 _ACTION = Parameter("action", str, "`move` or `keep`.")
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
@@ -367,6 +368,9 @@ _ROWS: Final = (
     CommandSpec("restart_programs", _OPERATE, "POST /programs/{name}/restart",
                 "Stop an application or processes, then start them.",
                 (*_RESTART, _WAIT), results.ControlBody),
+    CommandSpec("signal_programs", _OPERATE, "POST /programs/{name}/signal",
+                "Send a signal to all running copies of an application or processes.",
+                (_EITHER, _SIGNAL, _ONLY_ON), results.ControlBody),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
                 "Return the status of all applications.", (), list[results.ApplicationBody]),

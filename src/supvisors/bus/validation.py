@@ -172,7 +172,7 @@ def _check_machine(machine: Machine) -> None:
 
 def check_call(call: Call) -> None:
     """Validate a remote call, including the fields that its action requires."""
-    if call.action in ("start", "stop", "tail"):
+    if call.action in ("start", "stop", "tail", "signal"):
         check_names("the process name in a remote call", call.namespec)
     if (call.action == "request") != (call.request is not None):
         raise InvalidValueError(

@@ -38,6 +38,8 @@ INDEX: Final = {
             "Stop programs or applications.", True),
         "restart": ("commands.control",
             "Restart programs or applications.", True),
+        "signal": ("commands.control",
+            "Send a signal to all copies of a program.", False),
         "move": ("commands.control",
             "Move a program to another host.", False),
         "scale": ("commands.control",

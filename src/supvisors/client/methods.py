@@ -244,6 +244,10 @@ class CommandMethods:
             ),
         )
 
+    def signal_programs(self, name: str, signal: str, *, address: str = "") -> results.ControlBody:
+        """Send a signal to all running copies of an application or processes."""
+        return cast("results.ControlBody", self._call("signal_programs", name, signal, address))
+
     def get_all_applications_info(self) -> list[results.ApplicationBody]:
         """Return the status of all applications."""
         return cast("list[results.ApplicationBody]", self._call("get_all_applications_info"))
@@ -504,6 +508,7 @@ class AsyncCommandMethods:
     start_programs = _async(CommandMethods.start_programs)
     stop_programs = _async(CommandMethods.stop_programs)
     restart_programs = _async(CommandMethods.restart_programs)
+    signal_programs = _async(CommandMethods.signal_programs)
     get_all_applications_info = _async(CommandMethods.get_all_applications_info)
     get_application_info = _async(CommandMethods.get_application_info)
     get_application_rules = _async(CommandMethods.get_application_rules)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import signal
 from collections.abc import Callable
 from typing import Any
 
@@ -66,6 +67,7 @@ class SupervisorActions:
             "stop": self._stop,
             "cancel": self._cancel,
             "renew": self._renew,
+            "signal": self._signal,
             "tail": self._tail,
             "execution": self._describe_execution,
             "check": self._record_check,
@@ -143,6 +145,17 @@ class SupervisorActions:
                 hooks.causes.set_cause(cause)  # this cancels the restart of an unhealthy process
             elif was_active or command is None:
                 self._rpc.stopProcess(namespec, False)
+
+    def _signal(self, namespec: str, argument: str) -> None:
+        """Send a signal. Supervisor's own method would make the state UNKNOWN after an error."""
+        if argument not in signal.Signals.__members__:
+            raise RPCError(Faults.BAD_SIGNAL, argument)
+        if not (pid := self._process(namespec).pid):
+            raise RPCError(Faults.NOT_RUNNING, namespec)
+        try:
+            os.kill(pid, signal.Signals[argument])
+        except OSError as error:
+            raise RPCError(Faults.FAILED, f"cannot signal PID {pid}: {error.strerror}") from error
 
     def _renew(self, since_s: float, until_ns: int) -> None:
         self._runs.fence_guards.renew(float(since_s), arrived_s=until_ns / 1e9 - COMMAND_TIMEOUT_S)

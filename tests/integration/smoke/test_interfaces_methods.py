@@ -308,6 +308,7 @@ def test_every_rpc_method_is_covered_by_a_live_test(hosts: LiveCluster) -> None:
     tried_here.add("scale")  # tests/integration/control/test_scale.py
     tried_here.add("recover_quorum")  # tests/integration/storage/test_recovery.py
     # tests/unit/cli/top/test_same_outcome.py
+    tried_here |= {"signal_programs"}  # in commands/test_all_copies.py
     tried_here |= {"start_programs", "stop_programs", "restart_programs"}
     # tests/integration/commands/test_member_commands.py
     tried_here |= {"restart_sequence", "stop_all_applications"}

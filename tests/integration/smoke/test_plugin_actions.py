@@ -111,6 +111,8 @@ REFUSED: dict[str, tuple[str, dict[str, object], str]] = {
     "too late": ("start", {"namespec": "idle", "until_ns": 1}, "FAILED"),
     "no file": ("start", {"namespec": "missing"}, "NO_FILE"),
     "no program": ("start", {"namespec": "directory"}, "NOT_EXECUTABLE"),
+    "signal without a PID": ("signal", {"namespec": "idle", "argument": "SIGCONT"}, "NOT_RUNNING"),
+    "unknown signal": ("signal", {"namespec": "sleeper", "argument": "SIGHOP"}, "BAD_SIGNAL"),
     "tail of nobody": ("tail", {"namespec": "nobody", "argument": "stdout 9"}, "BAD_NAME"),
     "tail of stderr": ("tail", {"namespec": "talker", "argument": "stderr 9"}, "NO_FILE"),
     "tail of nothing": ("tail", {"namespec": "quiet", "argument": "stdout 9"}, "NO_FILE"),

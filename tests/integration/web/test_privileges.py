@@ -93,3 +93,13 @@ def test_arguments_need_the_role_admin_unless_the_rule_allows_them(fresh: Host) 
     rules = f'<root><application name="radio">{rule}</application></root>'
     fresh.supervisord.rpc().supvisors.apply_rules(rules, "rules.xml", False)
     assert fresh.alice.post("processes/radio/restart", {"args": "98"}).status == 200
+
+
+def test_role_operate_can_signal_a_program_but_not_the_http_server(fresh: Host) -> None:
+    fresh.write()
+    fresh.start()
+    body = {"signal": "CONT"}
+    assert fresh.alice.post("programs/radio/start", {}).status == 200
+    assert fresh.alice.post("programs/radio/signal", body).status == 200
+    assert fresh.caller("vera", Role.VIEW).post("programs/radio/signal", body).status == 403
+    fresh.alice.post("programs/supvisors_http/signal", body).assert_error(409, "part of Supvisors")

@@ -50,7 +50,7 @@ def test_handler_returns_the_result_type_of_its_row(name: str) -> None:
     declared = get_type_hints(handlers.COMMANDS[name])["return"]
     wrappers = handlers.Immediate, handlers.Deferred, handlers.Computation, handlers.ForHttpServer
     for each in get_args(declared) if get_origin(declared) in (Union, UnionType) else [declared]:
-        result = get_args(each)[0] if get_origin(each) in wrappers else each
+        result = get_args(each)[0] if get_origin(each) in (*wrappers, handlers.Parallel) else each
         if each is handlers.Verified:
             result = ControlBody
         assert result == (SPECS[name].result or bool)

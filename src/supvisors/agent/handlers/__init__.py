@@ -23,6 +23,7 @@ from supvisors.agent.handlers.context import (
     Deferred,
     ForHttpServer,
     Immediate,
+    Parallel,
     Strategies,
     Verified,
 )
@@ -37,6 +38,7 @@ __all__ = [
     "Deferred",
     "ForHttpServer",
     "Immediate",
+    "Parallel",
     "Strategies",
     "Verified",
     "perform",
@@ -47,8 +49,8 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
     """Check the parameters of command `name`, and call its handler.
 
     Returns:
-        A JSON-serializable result, or an `Immediate`, `Deferred`, `Verified`, `Computation` or
-        `ForHttpServer` that describes how to obtain it.
+        A JSON-serializable result, or an `Immediate`, `Deferred`, `Verified`, `Parallel`,
+        `Computation` or `ForHttpServer` that describes how to obtain it.
 
     Raises:
         CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.

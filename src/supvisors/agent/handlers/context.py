@@ -211,6 +211,18 @@ class Verified:
 
 
 @dataclass(frozen=True, slots=True)
+class Parallel(Generic[_Result_co]):
+    """Returned by a command handler to run one or more named requests at the same time.
+
+    Attributes:
+        make_result: receives the errors of the failed parts, and may raise one of its own.
+    """
+
+    parts: Mapping[str, _MakeInput]
+    make_result: Callable[[Mapping[str, CommandRejectedError]], _Result_co]
+
+
+@dataclass(frozen=True, slots=True)
 class ForHttpServer(Generic[_Result_co]):
     """Returned by a command handler to have the HTTP server run the command with these params."""
 

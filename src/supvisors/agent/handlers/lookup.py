@@ -59,7 +59,7 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     """Return the processes that match a namespec.
 
     As in Supervisor, `group:` or `group:*` means a whole group, and `name` means `name:name`. If
-    there is no such process, `name` means the group.
+    there is no such process, `name` means the group, and `group:program` all of its `numprocs`.
 
     Raises:
         CommandRejectedError: no process matches.
@@ -71,9 +71,8 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     if members and ":" not in named:
         return members
     infos = (each.info for each in view.infos if each.info.group == group)
-    if names := sorted({info.namespec for info in infos if info.program == name}):
-        hint = f"use '{group}:*' for its whole group, or choose from {listed(names)}"
-        raise CommandRejectedError("BAD_NAME", f"{named} is a program, not a process. Hint: {hint}")
+    if names := {info.name for info in infos if info.program == name}:
+        return [status for status in members if status.process_name in names]
     if ":" in named and name != "*":
         raise unknown("process", named, map(name_of, view.processes))
     groups = {status.application_name for status in view.processes}

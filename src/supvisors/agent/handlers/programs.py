@@ -6,6 +6,7 @@ whose start and stop order then applies. The previews in `what_if` call the same
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
@@ -14,15 +15,17 @@ from supvisors.agent.handlers.context import (
     CommandContext,
     CommandRejectedError,
     Deferred,
+    Parallel,
     Verified,
 )
 from supvisors.agent.handlers.outcome import UP_STATES, Outcome
 from supvisors.api.results import ControlBody
 from supvisors.api.table import exclusive_pair
 from supvisors.core import rejections
-from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
+from supvisors.core.protocol.inputs import DirectCommand, MasterRequest, RemoteQuery
 from supvisors.core.protocol.messages import Request
 from supvisors.core.reconciler.model import Reason, State
+from supvisors.text.signal_names import signal_name
 from supvisors.text.unknown_names import listed, unknown_name
 
 _IDLE: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED)
@@ -69,6 +72,45 @@ def restart_programs(
     outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
     request = partial(_restart_request, context, name, strategy, address, extra_args, rolling, wait)
     return Verified(request, None, outcome.of_restart)
+
+
+def signal_programs(
+    context: CommandContext, name: str, signal: str | int, address: str
+) -> Parallel[ControlBody]:
+    """Send a signal to every running copy. This needs no master."""
+    try:
+        known = signal_name(signal)
+    except ValueError as error:
+        raise CommandRejectedError("BAD_ARGUMENTS", str(error)) from None
+    if address:
+        lookup.check_address(context.addresses, address)
+    found = {lookup.name_of(s): s for s in lookup.processes(context.view, lookup.as_namespec(name))}
+    if control.AGENT in found or control.HTTP_SERVER in found:
+        text = f"cannot signal {name}, which is part of Supvisors. Hint: use 'supvisors restart'"
+        raise CommandRejectedError("FAILED", text)
+    query = partial(RemoteQuery, action="signal", argument=known)
+    parts = {
+        f"{namespec} on {host}": partial(query, address=host, namespec=namespec)
+        for namespec, status in found.items()
+        for host in status.addresses
+        if address in ("", host)
+    }
+    if not parts:
+        text = f"{name} is not running on {address or 'any host'}. Hint: see 'supvisors why {name}'"
+        raise CommandRejectedError("NOT_RUNNING", text)
+
+    def result(errors: Mapping[str, CommandRejectedError]) -> ControlBody:
+        sent = [copy for copy in parts if copy not in errors]
+        text = f"sent {known} to {listed(sent) if sent else 'no process'}"
+        if not errors:
+            return {"changed": True, "message": text, "notes": []}
+        hint = f"see 'supvisors status', then run 'supvisors signal {known} {name} --address HOST'"
+        if any(error.fault == "UNKNOWN_METHOD" for error in errors.values()):
+            hint = "restart supervisord there to upgrade its plugin, or use 'supervisorctl signal'"
+        failed = listed([f"{copy} ({error.text})" for copy, error in errors.items()])
+        raise CommandRejectedError("FAILED", f"{text}; failed for {failed}. Hint: {hint}")
+
+    return Parallel(parts, result)
 
 
 def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferred[ControlBody]:

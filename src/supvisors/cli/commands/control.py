@@ -1,4 +1,4 @@
-"""`supvisors start`, `stop`, `restart` and `move`."""
+"""`supvisors start`, `stop`, `restart`, `signal`, `move` and `scale`."""
 
 from __future__ import annotations
 
@@ -31,6 +31,7 @@ from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.client.supervisord import AgentClient
 from supvisors.domain.model import StartingStrategy
 from supvisors.text.plain_text import printable
+from supvisors.text.signal_names import signal_name
 
 StrategyOption = Annotated[
     str,
@@ -213,6 +214,27 @@ def restart(
     )
     with naming_options(address=address, args=extra_args, rolling=rolling, strategy=strategy):
         _run(agent, call, "restart", name, as_json)
+
+
+@top_level("Control programs", 35)
+def signal(
+    given: Annotated[str, typer.Argument(metavar="SIGNAL", help="A name like HUP, or a number.")],
+    name: NameArgument,
+    address: AddressOption = None,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Send a signal to all copies of a program.
+
+    Child processes do not receive the signal. If a copy cannot be reached, the others still
+    receive it, and the command exits with status 1.
+    """
+    try:
+        known = signal_name(given)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+    outcome = connect(conf).signal_programs(name, known, address=address or "")
+    print_result("signal_programs", True, printable(outcome["message"]), as_json)
 
 
 @top_level("Control programs", 40)

@@ -610,7 +610,7 @@ class RemoteQuery:
         namespec: the process, if the action concerns one.
         argument: for `tail`, a channel and a number of bytes, optionally followed by an offset and
             a file ID. For `statistics`, `host` or `processes`. For `update`, the digest that
-            `reread` returned. For `log_level`, the name of the level.
+            `reread` returned. For `log_level` and `signal`, the name of the level or signal.
     """
 
     request: RequestId

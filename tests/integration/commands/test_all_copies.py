@@ -1,0 +1,88 @@
+"""Commands that reach every copy of a program, and every process of `numprocs`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from xmlrpc.client import Fault
+
+import pytest
+
+from tests.support.cli.harness import check_one_line, run
+from tests.support.live.cluster import LiveCluster, cluster
+from tests.support.live.harness import wait_for
+from tests.support.live.managed import wait_copies
+
+pytestmark = pytest.mark.slow
+
+SCRIPT = """
+trap 'echo reloaded' HUP
+echo err >&2
+echo out
+while true; do sleep 0.1; done
+"""
+PROGRAMS = """
+[program:web]
+command = sh %(here)s/../web.sh
+process_name = web_%(process_num)d
+numprocs = 2
+startsecs = 0
+[program:db]
+command = sh -c 'seq 1000; exec sleep 1000'
+redirect_stderr = true
+autostart = false
+startsecs = 0
+[group:shop]
+programs = web, db
+"""
+HOSTS = ["alpha", "beta"]
+WEB = ["shop:web_0", "shop:web_1"]
+COPIES = [(name, host) for name in WEB for host in HOSTS]
+
+
+@pytest.fixture(scope="module")
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
+    directory = tmp_path_factory.mktemp("copies")
+    (directory / "web.sh").write_text(SCRIPT)
+    with cluster(directory, names=HOSTS, programs=PROGRAMS) as hosts:
+        hosts.start()
+        for name, host in COPIES:
+            hosts.by_name[host].wait_output(name, "out")
+            wait_copies(hosts, name, HOSTS)
+        yield hosts
+
+
+def output(hosts: LiveCluster, *arguments: str) -> str:
+    done = run(*arguments, "-c", hosts.by_name["beta"].conf)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
+def test_signal_reaches_each_selected_copy_once(hosts: LiveCluster) -> None:
+    rpc = hosts.by_name["beta"].rpc().supvisors
+
+    def reloads() -> list[int]:
+        return [rpc.tail_process(*copy).count("reloaded") for copy in COPIES]
+
+    assert "sent SIGHUP to shop:web_0 on alpha" in output(hosts, "signal", "hup", "shop")
+    wait_for(lambda: reloads() == [1, 1, 1, 1])
+    output(hosts, "signal", "1", "shop:web", "--address", "alpha")
+    wait_for(lambda: reloads() == [2, 1, 2, 1])
+
+
+def test_signal_is_rejected_if_unknown_or_for_the_agent_or_a_stopped_program(
+    hosts: LiveCluster,
+) -> None:
+    beta = hosts.by_name["beta"]
+    check_one_line(run("signal", "HOP", "shop", "-c", beta.conf), 2, "unknown signal 'HOP'")
+    check_one_line(run("signal", "HUP", "supvisors", "-c", beta.conf), 1, "part of Supvisors")
+    check_one_line(run("signal", "HUP", "shop:db", "-c", beta.conf), 1, "not running")
+    with pytest.raises(Fault, match="BAD_ARGUMENTS"):
+        beta.rpc().supvisors.signal_programs("shop", 0)
+
+
+def test_signal_fails_and_names_the_copy_whose_agent_is_down(hosts: LiveCluster) -> None:
+    hosts.by_name["alpha"].ctl("stop", "supvisors")
+    done = run("signal", "CONT", WEB[0], "-c", hosts.by_name["beta"].conf)
+    hosts.by_name["alpha"].ctl("start", "supvisors")
+    hosts.wait_operation()
+    check_one_line(done, 1, "sent SIGCONT to shop:web_0 on beta; failed for shop:web_0 on alpha")
