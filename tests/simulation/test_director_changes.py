@@ -237,10 +237,12 @@ def test_stop_survives_a_demotion_while_its_director_is_down(topology: Topology)
     cluster = ChangingWorld(topology)
     for name in ("alpha", "beta"):
         cluster.hosts[name].kill_agent()
-    cluster.pass_time(20.0)
+    if topology is Topology.STAR:  # in NATS mode, gamma would become the master and store the stop
+        cluster.pass_time(20.0)
     cluster.hosts["delta"].kill_agent()
     cluster.begin("gamma", "stop_process", "shop:db")
     cluster.pass_time(1.0)
+    assert not cluster.masters()
     cluster.hosts["gamma"].kill_agent()
     for name in ("alpha", "beta", "delta"):
         cluster.hosts[name].start_agent()

@@ -44,6 +44,19 @@ PROGRAMS = """
     autostart = false
 """
 
+REAP_BEFORE_READING = """
+def install(supervisord):
+    poll = supervisord.options.poller.poll
+
+    def poll_and_reap(timeout):
+        ready = poll(timeout)
+        supervisord.reap()
+        return ready
+
+    supervisord.options.poller.poll = poll_and_reap
+    return object()
+"""
+
 SLOW_TO_STOP = """
     [program:slow]
     command = sh -c "trap '' TERM; echo ready; sleep 1000"
@@ -76,6 +89,19 @@ def test_stop_action_stops_the_process(host: LiveHost, ready: Probe) -> None:
     assert ready.do("stop", namespec="sleeper:sleeper") == ("", "")
     ready.inputs.wait("ProcessChanged", name="sleeper", state=STOPPED)
     assert host.info("sleeper")["statename"] == "STOPPED"
+
+
+def test_stop_that_arrives_just_before_reaping_is_performed_once(
+    host: LiveHost, probe: Probe
+) -> None:
+    host.module_path("late.py").write_text(REAP_BEFORE_READING)
+    host.write(f"""{PROGRAMS}
+    [rpcinterface:late]
+    supervisor.rpcinterface_factory = late:install
+    """)
+    host.start()
+    probe.inputs.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    assert probe.do("stop", namespec="sleeper:sleeper") == ("", "")
 
 
 def test_tail_action_returns_the_last_bytes_of_the_output(host: LiveHost, ready: Probe) -> None:

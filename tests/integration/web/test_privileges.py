@@ -43,6 +43,8 @@ redirect_stderr = true
         pid = fresh.pid()
         uids = "Uid:" + f"\t{pwd.getpwnam('nobody').pw_uid}" * 4
         assert uids in Path(f"/proc/{pid}/status").read_text()
+        gids = "Gid:" + f"\t{pwd.getpwnam('nobody').pw_gid}" * 4
+        assert gids in Path(f"/proc/{pid}/status").read_text()
         assert {old.status_of(path) for path in ("me", "/", "/metrics", "openapi.json")} == {200}
         with old.stream() as messages:
             fresh.spawn("crash")

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
+from tests.support.live.harness import wait_for
 
 
 def test_operations_behind_a_hanging_one_run_later_and_in_order() -> None:
@@ -24,6 +25,19 @@ def test_operations_behind_a_hanging_one_run_later_and_in_order() -> None:
     disk.set()
     assert finished.wait(30)
     assert written == list(range(1000))
+
+
+def test_periodic_operation_is_skipped_only_while_the_disk_hangs() -> None:
+    worker = DiskWorker("test")
+    disk, skipped, resumed = (threading.Event() for _ in range(3))
+    worker.run(disk.wait)
+    worker.refresh(skipped.set)
+    disk.set()
+    wait_for(lambda: not worker.is_behind)
+    worker.refresh(resumed.set)
+    worker.close()
+    assert resumed.wait(30)
+    assert not skipped.is_set()
 
 
 def test_log_file_that_hangs_does_not_block_the_caller(tmp_path: Path) -> None:

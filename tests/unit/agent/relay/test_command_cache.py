@@ -97,6 +97,7 @@ def test_console_shows_extra_arguments_only_to_callers_with_the_view_role(
         console.commands.run(Invocation(2, "why", ["shop:db"], send, role=role))
         await until(lambda: len(console.director.calls) == 2)
         (why,) = (call for call in console.director.calls if call.method == "why")
+        assert why.role is role
         why.reply(result={"arguments": "--password x"})
         assert results == [{"arguments": shown}]
 
