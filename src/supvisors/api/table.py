@@ -19,6 +19,8 @@ API_VERSION: Final = "3.0"
 PREFIX: Final = "/api/v1"
 #: Maximum number of bytes that one call reads from a log.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
+#: A `file` of no host. As after a move, `read_output` then begins at the start of the process.
+RUN_START: Final = "0@*"
 XMLRPC_TYPES: Final = {str: "string", bool: "boolean", int: "int", list: "array"}
 
 

@@ -184,7 +184,7 @@ class SupervisorActions:
         Args:
             argument: `CHANNEL BYTES` returns the last bytes as text. `CHANNEL BYTES OFFSET FILE_ID`
                 returns the `LogPiece` at that position as JSON. `CHANNEL BYTES run` does the same
-                from the agent's last start of the process, or from the log's end without one.
+                from the agent's last start of the process, or from its last spawn without one.
         """
         hooks = self._hooks(namespec)
         channel, length, *position = argument.split()
@@ -206,7 +206,8 @@ class SupervisorActions:
         count = min(int(length), TAIL_BYTES_MAX)
         try:
             if position:
-                began = self._run_log_positions.get((namespec, channel)) or log.end()
+                spawned = hooks.log_starts.get(channel)
+                began = self._run_log_positions.get((namespec, channel)) or spawned or log.end()
                 offset, file_id = began if position == ["run"] else map(int, position)
                 return json.dumps(log.read(count, offset, file_id), ensure_ascii=False)
             return log.read(count, -count, 0).text

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from pathlib import Path
 from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.cli.harness import check_one_line, run
+from tests.support.cli.harness import COMMAND, check_one_line, run
 from tests.support.live.cluster import LiveCluster, cluster
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import wait_copies
+from tests.support.web.harness import running
 
 pytestmark = pytest.mark.slow
 
@@ -78,6 +81,36 @@ def test_signal_is_rejected_if_unknown_or_for_the_agent_or_a_stopped_program(
     check_one_line(run("signal", "HUP", "shop:db", "-c", beta.conf), 1, "not running")
     with pytest.raises(Fault, match="BAD_ARGUMENTS"):
         beta.rpc().supvisors.signal_programs("shop", 0)
+
+
+def test_tail_shows_both_streams_of_every_copy(hosts: LiveCluster) -> None:
+    out, err = ({f"{name}@{host:5} | {text}" for name, host in COPIES} for text in ("out", "err"))
+    assert set(output(hosts, "tail", "shop").splitlines()) >= out | err
+    assert set(output(hosts, "tail", "shop:web", "--stderr").splitlines()) == err
+    assert "| err" not in output(hosts, "tail", "shop:web", "--stdout")
+
+
+@pytest.mark.parametrize(
+    "command", ["status", "stats", "why", "rules show", "events --since 1h --process"]
+)
+def test_program_name_selects_all_of_its_processes(hosts: LiveCluster, command: str) -> None:
+    shown = output(hosts, *command.split(), "shop:web")
+    assert set(re.findall(r"web_\d|shop:db", shown)) == {"web_0", "web_1"}
+
+
+def test_tail_follows_a_new_copy_from_its_first_line(hosts: LiveCluster, tmp_path: Path) -> None:
+    alpha, beta = hosts.by_name.values()
+    out = tmp_path / "out"
+    alpha.ctl("start", "shop:db")
+    wait_copies(hosts, "shop:db", ["alpha"])
+    with running([*COMMAND, "tail", "-f", "-n", "9", "shop", "-c", beta.conf], out):
+        wait_for(lambda: out.read_text().count("| err") == len(COPIES), out.read_text)
+        alpha.ctl("stop", "shop:db")
+        beta.ctl("start", "shop:db")
+        wait_for(lambda: out.read_text().count("| 1000\n") == 2, out.read_text)
+    output(hosts, "stop", "shop:db")
+    assert re.findall(r"db@beta +\| (.*)", out.read_text()) == list(map(str, range(1, 1001)))
+    assert out.with_suffix(".err").read_text() == ""
 
 
 def test_signal_fails_and_names_the_copy_whose_agent_is_down(hosts: LiveCluster) -> None:

@@ -36,6 +36,7 @@ PROGRAMS: Final = programs(
         "pair": ("first", "last"),
     },
     commands={
+        "db": f"sh -c 'echo up; exec {RUN_FOREVER}'",
         "web": f"sh -c 'seq 2000; exec {RUN_FOREVER}'",
         "broken": "sh -c 'sleep 2; exit 1'",
         "stubborn": f"sh -c 'trap \"\" TERM; echo ready; exec {RUN_FOREVER}'",
@@ -152,7 +153,8 @@ def test_a_group_name_selects_its_processes(
 
 def test_tail_counts_lines_beyond_the_default_size(hosts: LiveCluster) -> None:
     hosts.by_name["alpha"].wait_output("shop:web", "2000")
-    assert output(hosts, "tail -n 1000 shop:web").split() == list(map(str, range(1001, 2001)))
+    shown = output(hosts, "tail -n 1000 shop:web --address alpha")
+    assert shown.split() == list(map(str, range(1001, 2001)))
 
 
 @pytest.mark.parametrize(

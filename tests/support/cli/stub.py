@@ -64,6 +64,14 @@ class Stub:
         return answer(*params) if callable(answer) else answer
 
 
+def running_on_beta(namespec: str) -> list[dict[str, object]]:
+    """Return a response of `get_process_facts` with one running copy."""
+    group, _, name = namespec.partition(":")
+    copy = {"address": "beta", "statecode": 20, "event_time_ms": 1}
+    copy |= dict.fromkeys(("exit_code", "signal", "run_time_ms"), "")
+    return [{"application_name": group, "process_name": name, **copy}]
+
+
 def refused(fault: str, text: str) -> Fault:
     """Return an XML-RPC fault in the format that supervisord uses."""
     return Fault(getattr(Faults, fault), f"{fault}: {text}")

@@ -13,7 +13,7 @@ import pytest
 from supvisors.plugin.rpc.forwarding import marshallable
 from tests.support.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, write
 from tests.support.cli.status import STATUS
-from tests.support.cli.stub import Stub, refused, serving
+from tests.support.cli.stub import Stub, refused, running_on_beta, serving
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -120,6 +120,7 @@ def test_control_characters_from_any_source_are_escaped_on_a_terminal(tmp_path: 
     shown = on_terminal("check", str(conf))
     assert "␛]0;owned␇" in shown
     answers = {
+        "get_process_facts": running_on_beta,
         "tail_process": f"a\tb\n{CLEAR}",
         "apply_rules": {
             "source": CLEAR,

@@ -12,7 +12,7 @@ from supvisors.cli.commands.programs import disable, enable
 from supvisors.cli.commands.tail import tail
 from supvisors.client.errors import CommandError
 from tests.support.cli.harness import check_one_line, run
-from tests.support.cli.stub import Stub, refused, serving
+from tests.support.cli.stub import Stub, refused, running_on_beta, serving
 
 
 @pytest.mark.parametrize(
@@ -51,16 +51,22 @@ def test_enable_and_disable_make_one_rpc_call(
 def test_tail_prints_the_end_of_the_process_output(
     text: str, shown: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    stub = Stub(tail_process=text)
+    stub = Stub(tail_process=text, get_process_facts=running_on_beta)
     with serving(stub, tmp_path) as conf:
-        tail(["web:db"], conf=conf)
+        tail(["web:db"], of_stdout=True, conf=conf)
         printed = capsys.readouterr()
         assert printed.out == shown
-        assert ("--stderr" in printed.err) == (not text)
+        assert printed.err == ""
         tail(["web:db"], of_stderr=True, address="beta", length=7, conf=conf, as_json=True)
-    assert json.loads(capsys.readouterr().out) == {"command": "tail_process", "result": text}
-    assert stub.asked == [
-        ("tail_process", "web:db", "", "stdout", 1600),
+    assert json.loads(capsys.readouterr().out) == {
+        "command": "tail_process",
+        "result": text,
+        "namespec": "web:db",
+        "address": "beta",
+        "channel": "stderr",
+    }
+    assert stub.requests == [
+        ("tail_process", "web:db", "beta", "stdout", 1600),
         ("tail_process", "web:db", "beta", "stderr", 7),
     ]
 

@@ -9,7 +9,7 @@ import pytest
 from supvisors.cli.application import app
 from supvisors.cli.command_table import import_command
 from supvisors.client.errors import CommandError
-from tests.support.cli.stub import Stub, refused, serving
+from tests.support.cli.stub import Stub, refused, running_on_beta, serving
 
 
 def call(*words: str) -> object:
@@ -46,10 +46,11 @@ def test_a_failure_for_one_name_does_not_stop_the_others(
 def test_tail_labels_the_output_when_there_are_several_names(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with serving(Stub(tail_process=lambda name, *_: f"I am {name}"), tmp_path) as conf:
-        assert call("tail", "web:a", "web:b", "-c", conf) == 0
-        assert capsys.readouterr().out == "==> web:a <==\nI am web:a\n==> web:b <==\nI am web:b\n"
-        assert call("tail", "web:a", "-c", conf) == 0
+    stub = Stub(tail_process=lambda name, *_: f"I am {name}", get_process_facts=running_on_beta)
+    with serving(stub, tmp_path) as conf:
+        assert call("tail", "web:a", "web:b", "--stdout", "-c", conf) == 0
+        assert capsys.readouterr().out == "web:a@beta | I am web:a\nweb:b@beta | I am web:b\n"
+        assert call("tail", "web:a", "--stdout", "-c", conf) == 0
         assert capsys.readouterr().out == "I am web:a\n"
         call("tail", "web:a", "web:b", "--json", "-c", conf)
     assert len(capsys.readouterr().out.splitlines()) == 2

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from supvisors.api.results import ControlBody
+from supvisors.api.results import ControlBody, PlanBody
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
@@ -21,6 +21,7 @@ from supvisors.cli.remote.names import (
     StartAllOption,
     StopAllOption,
     as_namespec,
+    expand,
     plan_involves,
 )
 from supvisors.cli.remote.options import naming_options
@@ -257,7 +258,7 @@ def move(
     """
     agent = connect(conf)
     call = partial(agent.move_process, as_namespec(name), host, wait=not no_wait)
-    with_progress(agent, call, f"move of {name} to {host}", partial(plan_involves, name))
+    with_progress(agent, call, f"move of {name} to {host}", partial(_involves, agent, name))
     text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"
     print_result("move_process", True, text, as_json)
 
@@ -282,10 +283,14 @@ def scale(
     _run(agent, call, "scaling", name.partition(":")[0], as_json)
 
 
+def _involves(agent: AgentClient, name: str, plan: PlanBody) -> bool:
+    return plan_involves(name, plan) or any(plan_involves(n, plan) for n in expand(agent, [name]))
+
+
 def _run(
     agent: AgentClient, call: partial[ControlBody], action: str, name: str, as_json: bool
 ) -> None:
-    outcome = with_progress(agent, call, f"{action} of {name}", partial(plan_involves, name))
+    outcome = with_progress(agent, call, f"{action} of {name}", partial(_involves, agent, name))
     for note in outcome["notes"]:
         print_error(f"note: {note}")
     print_result(call.func.__name__, True, printable(outcome["message"]), as_json)

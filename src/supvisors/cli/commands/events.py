@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Annotated
 
 import typer
@@ -13,7 +14,8 @@ from rich.text import Text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.errors import suppress_broken_pipe
-from supvisors.cli.remote.names import as_namespec
+from supvisors.cli.remote.names import as_namespec, expand
+from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.event_port import (
     HostOption,
@@ -35,6 +37,7 @@ from supvisors.cli.show.streaming import (
     as_since,
 )
 from supvisors.cli.show.tables import date_text
+from supvisors.client.errors import CommandError
 from supvisors.config import EVENT_HOST
 from supvisors.text.plain_text import json_text
 from supvisors.utils import PROCESS_EVENT_HEADER
@@ -94,6 +97,9 @@ def events(
     """
     chosen = _parse_headers(headers or [])
     process = process and [as_namespec(name) for name in process]
+    if process and not port and host == EVENT_HOST:
+        with suppress(CommandError):  # the event port needs no configuration file
+            process = expand(connect(conf), process)
     query = EventQuery(
         host=host,
         port=port or configured_event_port(conf),

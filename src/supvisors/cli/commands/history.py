@@ -20,6 +20,7 @@ from supvisors.cli.remote.names import (
     JsonOption,
     as_namespec,
     check_names,
+    expand,
     is_mentioned,
 )
 from supvisors.cli.setup.conf_option import ConfOption
@@ -52,9 +53,10 @@ def history(
     """
     agent = server.connect(conf)
     entries = agent.get_history(_age_s(as_since(since)))
-    found = _mentioning(names or (), entries)
+    expanded = expand(agent, names or ())
+    found = _mentioning([*(names or ()), *expanded], entries)
     if names and not found:  # a name that is in the history need not exist any more
-        check_names(agent.get_status(), either=names)
+        check_names(agent.get_status(), either=expanded)
     with suppress_broken_pipe():
         if as_json:
             print(json_text(found, indent=2))

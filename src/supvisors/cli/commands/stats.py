@@ -21,6 +21,7 @@ from supvisors.cli.remote.names import (
     FilterArgument,
     JsonOption,
     check_names,
+    expand,
     matches_name,
     namespec_of,
 )
@@ -60,7 +61,8 @@ def stats(
     processors for a host.
     """
     agent = server.connect(conf)
-    hosts = _hosts(agent, names or [])
+    names = expand(agent, names or ())
+    hosts = _hosts(agent, names)
 
     def is_selected(host: str, namespec: str) -> bool:
         return not names or host in names or any(matches_name(name, namespec) for name in names)

@@ -21,7 +21,13 @@ from rich.text import Text
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import FilterArgument, JsonOption, complete_address, namespec_of
+from supvisors.cli.remote.names import (
+    FilterArgument,
+    JsonOption,
+    complete_address,
+    expand,
+    namespec_of,
+)
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES
 from supvisors.cli.show.health import copies_text, health_text, is_health_shown, least_healthy_host
@@ -152,7 +158,7 @@ def status(
             return found
         from supvisors.cli.show.selection import select
 
-        return select(found, names or (), address or (), failed=failed)
+        return select(found, expand(agent, names or ()), address or (), failed=failed)
 
     def draw(console: Console) -> None:
         found = fetch_status()

@@ -1,6 +1,6 @@
 """`supvisors tail`: shows the output of programs on any host.
 
-Lines of different programs are never mixed. Each log is polled by its own thread, so a host that
+Lines of different copies are never mixed. Each log is polled by its own thread, so a host that
 does not respond delays no other host. Its output appears when it responds again.
 """
 
@@ -13,31 +13,33 @@ import select
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
-from typing import Annotated, Any, Final
+from itertools import product
+from typing import Annotated, Any, Final, NamedTuple
 
 import typer
 
-from supvisors.api.results import OutputBody
-from supvisors.api.table import OUTPUT_BYTES_MAX
+from supvisors.api.results import FactsBody, OutputBody
+from supvisors.api.table import OUTPUT_BYTES_MAX, RUN_START
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import SUCCESS, print_error, suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import print_result
 from supvisors.cli.remote.names import (
     NAME_HELP,
     JsonOption,
     as_namespec,
     complete_address,
     complete_name,
-    expand,
     namespec_of,
 )
 from supvisors.cli.remote.several import for_each
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.client.errors import CommandError
+from supvisors.client.supervisord import AgentClient
+from supvisors.domain.model import PRESENT_STATES
 from supvisors.text.plain_text import json_text
 
 TAIL_BYTES: Final = 1600
@@ -46,9 +48,16 @@ _CHARACTER_BYTES_MAX: Final = 4
 #: receives at most `POLLS_PER_S_MAX` polls per second.
 POLL_S: Final = 0.25
 POLLS_PER_S_MAX: Final = 40
+#: The interval at which `--follow` looks for new copies.
+SEARCH_S: Final = 2.0
 
-#: Reads a chunk of a log. The arguments are the offset and the ID of the log file.
-ReadChunk = Callable[[int, str], OutputBody]
+
+class _Copy(NamedTuple):
+    namespec: str
+    address: str
+
+
+_Chunks = queue.Queue[tuple[_Copy, str, OutputBody | str]]
 
 
 @top_level("Troubleshoot", 10)
@@ -82,12 +91,9 @@ def tail(
             help=f"Show the last N bytes. The default is {TAIL_BYTES}.",
         ),
     ] = None,
+    of_stdout: Annotated[bool, typer.Option("--stdout", help="Show only standard output.")] = False,
     of_stderr: Annotated[
-        bool,
-        typer.Option(
-            "--stderr",
-            help="Show standard error instead of standard output, if it has its own log.",
-        ),
+        bool, typer.Option("--stderr", help="Show only standard error, if it has its own log.")
     ] = False,
     address: Annotated[
         str,
@@ -103,72 +109,174 @@ def tail(
 ) -> int:
     """Show the end of a program's log. 'logs' does the same.
 
-    The log is read on the host where the program runs, or last ran. If it runs on several hosts,
-    the first one is used. With -f, the command continues when the log is rotated or the program
-    moves to another host. If you follow several programs, each line starts with the program's name.
+    Standard output and standard error are read on every host where the program runs, or else where
+    it last ran. With several copies, each line starts with NAME@HOST. With -f, the command
+    continues when a log is rotated or the program starts on another host. --json shows standard
+    error only with --stderr.
     """
     if line_count is not None and length is not None:
         raise typer.BadParameter("--lines cannot be combined with --bytes")
     size = length or (TAIL_BYTES if line_count is None else OUTPUT_BYTES_MAX)
     agent = server.connect(conf)
-
-    read_log = _log_reader(address, of_stderr)
-
-    def show(namespec: str) -> None:
-        text = read_log(agent.tail_process, namespec, length=size)
-        if not (text or of_stderr or as_json):
-            print_error(f"the standard output of {namespec} is empty. Hint: add --stderr")
-        text = _last_lines(namespec, text, line_count)
-        if as_json:
-            print_result("tail_process", text, "", as_json)
-            return
-        with suppress_broken_pipe():
-            sys.stdout.write(text)
-            sys.stdout.write("" if text.endswith("\n") or not text else "\n")
-
-    namespecs: list[str] = []
-
-    def add(name: str) -> None:
-        namespecs.extend(expand(agent, name))
-
-    if not follows:
-        status = for_each(names, add)
-        return for_each(namespecs, show, print_headings=not as_json) or status
+    channels = ["stdout", "stderr"]
+    if of_stderr and not of_stdout:
+        channels = ["stderr"]
+    elif not of_stderr and (of_stdout or as_json):
+        channels = ["stdout"]
     if address:
         agent.get_address_info(address)
-    bodies = [agent.get_process_info(as_namespec(name)) for name in names]
-
-    def read(name: str, offset: int, file: str) -> OutputBody:
-        chunk: OutputBody = read_log(agent.read_output, name, offset=offset, file=file)
-        return chunk
-
-    logs: dict[str, ReadChunk] = {
-        name: partial(read, name) for name in map(namespec_of, chain(*bodies))
-    }
-    with contextlib.suppress(KeyboardInterrupt), suppress_broken_pipe():
-        _follow(logs, size, line_count, as_json)
-    return SUCCESS
+    logs = _Logs(agent, address, channels, size, line_count, as_json)
+    status = for_each(names, logs.find)
+    if not follows:
+        copies = {logs.label(copy): copy for copy in logs.copies}
+        return for_each(list(copies), lambda label: logs.show(copies[label])) or status
+    if status == SUCCESS:
+        with contextlib.suppress(KeyboardInterrupt), suppress_broken_pipe():
+            logs.follow(names)
+    return status
 
 
-def _log_reader(address: str, of_stderr: bool) -> Callable[..., Any]:
-    """Return a function that calls a log method, for standard output if stderr has no log."""
-    without_stderr: set[str] = set()
+@dataclass
+class _Logs:
+    """Finds the copies of programs, and prints their logs.
 
-    def read(method: Callable[..., object], name: str, **position: object) -> object:
-        call = partial(method, name, address=address, **position)
-        if not of_stderr or name in without_stderr:
-            return call(channel="stdout")
+    Attributes:
+        copies: the time in ms of each copy's latest state change when it was found.
+    """
+
+    agent: AgentClient
+    address: str
+    channels: list[str]
+    size: int
+    line_count: int | None
+    as_json: bool
+    copies: dict[_Copy, int] = field(default_factory=dict)
+    _without_stderr: set[_Copy] = field(default_factory=set)
+
+    def find(self, name: str) -> None:
+        """Add the running copies of each process, or else the one that has changed last."""
+        processes: dict[str, list[FactsBody]] = {}
+        for each in self.agent.get_process_facts(as_namespec(name)):
+            if self.address in ("", each["address"]):
+                processes.setdefault(namespec_of(each), []).append(each)
+        if not processes:
+            text = f"{name} is not configured on {self.address or 'any running host'}"
+            raise CommandError(text, f"see 'supvisors why {name}'")
+        for namespec, facts in processes.items():
+            present = [each for each in facts if each["statecode"] in PRESENT_STATES]
+            for each in present or [max(facts, key=lambda each: each["event_time_ms"])]:
+                self.copies.setdefault(_Copy(namespec, each["address"]), each["event_time_ms"])
+
+    def label(self, copy: _Copy) -> str:
+        return copy.namespec if self.address else f"{copy.namespec}@{copy.address}"
+
+    def show(self, copy: _Copy) -> None:
+        """Print the end of a copy's logs. One of two streams may lack a log."""
+        missing = []
+        for channel in self.channels:
+            try:
+                text = self._read(self.agent.tail_process, copy, channel, length=self.size)
+            except CommandError as error:
+                if error.fault != "NO_FILE":
+                    raise
+                missing.append(error)
+                continue
+            text = _last_lines(self.label(copy), text, self.line_count)
+            with suppress_broken_pipe():
+                if self.as_json:
+                    _print_json(copy, channel, {"command": "tail_process", "result": text})
+                elif text:
+                    self._print(copy, text.removesuffix("\n").split("\n"))
+        if len(missing) == len(self.channels):
+            raise missing[0]
+
+    def follow(self, names: list[str]) -> None:
+        """Print new output until standard output is closed."""
+        chunks: _Chunks = queue.Queue(len(self.copies))
+        threading.Thread(target=self._search, args=[names, chunks], daemon=True).start()
+        rests: dict[tuple[_Copy, str], str] = defaultdict(str)
+        stdout_closed = select.poll()
+        stdout_closed.register(sys.stdout.fileno(), select.POLLERR)
+        while not stdout_closed.poll(0):
+            copy, channel, chunk = chunks.get()
+            if isinstance(chunk, str):
+                print_error(f"{self.label(copy)}: {chunk}")
+            elif self.as_json:
+                if chunk["text"]:
+                    _print_json(copy, channel, chunk)
+            elif len(self.copies) == 1:
+                sys.stdout.write(chunk["text"])
+            else:
+                lines, rests[copy, channel] = _split_lines(rests[copy, channel], chunk)
+                self._print(copy, lines)
+            sys.stdout.flush()
+
+    def _search(self, names: list[str], chunks: _Chunks) -> None:
+        """Start a thread for each log, also of the copies that appear later."""
+        latest_ms = max(self.copies.values())
+
+        def poll(copy: _Copy, channel: str) -> None:
+            for chunk in self._poll(copy, channel, is_new=self.copies[copy] > latest_ms):
+                chunks.put((copy, channel, chunk))
+
+        followed: set[_Copy] = set()
+        while True:
+            for log in product(self.copies.keys() - followed, self.channels):
+                threading.Thread(target=poll, args=log, daemon=True).start()
+            followed = set(self.copies)
+            time.sleep(SEARCH_S)
+            for name in names:
+                with contextlib.suppress(CommandError):  # the polls report it
+                    self.find(name)
+
+    def _poll(self, copy: _Copy, channel: str, *, is_new: bool) -> Iterator[OutputBody | str]:
+        """Poll a log forever, and yield its chunks, or a message for each new error or gap."""
+        offset = -self.size
+        file = RUN_START if is_new else ""
+        last_error = ""
+        while True:
+            pause_s = max(POLL_S, len(self.copies) * len(self.channels) / POLLS_PER_S_MAX)
+            try:
+                chunk = self._read(self.agent.read_output, copy, channel, offset=offset, file=file)
+            except CommandError as error:
+                # The second stream has the same error, or merely no log of its own.
+                if str(error) != last_error and channel == self.channels[0]:
+                    last_error = str(error)
+                    yield last_error
+                time.sleep(4 * pause_s)
+                continue
+            if not file:  # only the first piece is old output
+                chunk["text"] = _last_lines(self.label(copy), chunk["text"], self.line_count)
+            if chunk["gap"] and file != RUN_START:
+                yield f"some output may be missing: the {channel} log was truncated or replaced"
+            offset = chunk["offset"]
+            file = chunk["file"]
+            last_error = ""
+            yield chunk
+            time.sleep(0 if chunk["more"] else pause_s)
+
+    def _read(self, method: Callable[..., Any], copy: _Copy, channel: str, **place: object) -> Any:
+        """Call a log method, for standard output if only stderr is selected and has no log."""
+        call = partial(method, copy.namespec, address=copy.address, **place)
         try:
-            return call(channel="stderr")
+            return call(channel="stdout" if copy in self._without_stderr else channel)
         except CommandError as error:
-            if error.fault != "NO_FILE":
+            if error.fault != "NO_FILE" or "stdout" in self.channels:
                 raise
         output = call(channel="stdout")
-        without_stderr.add(name)
+        self._without_stderr.add(copy)
+        name = self.label(copy)
         print_error(f"{name} has no separate log of standard error, so this is its standard output")
         return output
 
-    return read
+    def _print(self, copy: _Copy, lines: list[str]) -> None:
+        labels = list(map(self.label, list(self.copies)))  # another thread adds copies
+        prefix = f"{self.label(copy):{max(map(len, labels))}} | " if len(labels) > 1 else ""
+        sys.stdout.write("".join(f"{prefix}{line}\n" for line in lines))
+
+
+def _print_json(copy: _Copy, channel: str, body: Mapping[str, object]) -> None:
+    print(json_text({**copy._asdict(), "channel": channel, **body}))
 
 
 def _last_lines(name: str, text: str, count: int | None) -> str:
@@ -182,38 +290,6 @@ def _last_lines(name: str, text: str, count: int | None) -> str:
     return "".join(lines[max(0, len(lines) - count) :])
 
 
-def _follow(logs: dict[str, ReadChunk], length: int, line_count: int | None, as_json: bool) -> None:
-    chunks: queue.Queue[tuple[str, OutputBody | str]] = queue.Queue(len(logs))
-    pause_s = max(POLL_S, len(logs) / POLLS_PER_S_MAX)
-
-    def poll(name: str) -> None:
-        count = line_count
-        for chunk in _poll_chunks(logs[name], length, pause_s):
-            if not isinstance(chunk, str):
-                chunk["text"] = _last_lines(name, chunk["text"], count)
-                count = None  # only the first piece is old output
-            chunks.put((name, chunk))
-
-    for name in logs:
-        threading.Thread(target=poll, args=[name], daemon=True).start()
-    width = max(map(len, logs))
-    unfinished = dict.fromkeys(logs, "")
-    stdout_closed = select.poll()
-    stdout_closed.register(sys.stdout.fileno(), select.POLLERR)
-    while not stdout_closed.poll(0):
-        name, chunk = chunks.get()
-        if isinstance(chunk, str):
-            print_error(f"{name}: {chunk}")
-        elif as_json:
-            sys.stdout.write(json_text({"namespec": name, **chunk}) + "\n" if chunk["text"] else "")
-        elif len(logs) == 1:
-            sys.stdout.write(chunk["text"])
-        else:
-            lines, unfinished[name] = _split_lines(unfinished[name], chunk)
-            sys.stdout.write("".join(f"{name:{width}} | {line}\n" for line in lines))
-        sys.stdout.flush()
-
-
 def _split_lines(unfinished: str, chunk: OutputBody) -> tuple[list[str], str]:
     """Return the lines to print, and the unfinished last line.
 
@@ -224,29 +300,3 @@ def _split_lines(unfinished: str, chunk: OutputBody) -> tuple[list[str], str]:
     if rest and (is_quiet or len(rest) > OUTPUT_BYTES_MAX):
         return [*lines, rest], ""
     return lines, rest
-
-
-def _poll_chunks(read: ReadChunk, length: int, pause_s: float) -> Iterator[OutputBody | str]:
-    """Poll a log forever, and yield its chunks, or a message for each new error or gap."""
-    offset = -length
-    file = ""
-    last_error = ""
-    while True:
-        try:
-            chunk = read(offset, file)
-        except CommandError as error:
-            if str(error) != last_error:
-                last_error = str(error)
-                yield last_error
-            time.sleep(4 * pause_s)
-            continue
-        offset = chunk["offset"]
-        file = chunk["file"]
-        last_error = ""
-        if chunk["gap"]:
-            yield (
-                f"some output may be missing: the log on {chunk['address']} was truncated or "
-                "replaced, or the process has moved to that host"
-            )
-        yield chunk
-        time.sleep(0 if chunk["more"] else pause_s)

@@ -15,7 +15,7 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.commands.rules import describe_rule
 from supvisors.cli.errors import suppress_broken_pipe
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, expand, namespec_of
+from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec, namespec_of
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.health import health_text, is_health_shown
@@ -63,10 +63,13 @@ def why(
         _why_briefly(name, as_json, conf)
         return
     agent = server.connect(conf)
-    reports = server.query_listed(agent.why, expand(agent, name))
     facts: dict[str, list[FactsBody]] = {}
     for each in agent.get_process_facts(as_namespec(name)):
         facts.setdefault(namespec_of(each), []).append(each)
+    names = list(facts) or [name]
+    if as_namespec(name).endswith(":*"):  # this includes the processes that no host reports
+        names = list(map(namespec_of, agent.get_process_info(as_namespec(name))))
+    reports = server.query_listed(agent.why, names)
     with suppress_broken_pipe():
         for number, found in enumerate(reports):
             on_hosts = facts.get(found["namespec"], [])

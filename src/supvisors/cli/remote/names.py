@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -40,11 +41,16 @@ def namespec_of(body: ProcessBody | HealthBody | FactsBody) -> str:
     return f"{body['application_name']}:{body['process_name']}"
 
 
-def expand(agent: CommandMethods, name: str) -> list[str]:
-    """Return the namespec of each process that a name refers to, or raise `CommandError`."""
-    if not as_namespec(name).endswith(":*"):
-        return [name]
-    return [namespec_of(body) for body in agent.get_process_info(as_namespec(name))]
+def expand(agent: CommandMethods, names: Iterable[str]) -> list[str]:
+    """Replace each `group:program` with its processes, and keep all other names."""
+    found = []
+    for name in names:
+        processes = []
+        if not as_namespec(name).endswith(":*"):
+            with suppress(CommandError):
+                processes = list(map(namespec_of, agent.get_process_info(name)))
+        found += processes or [name]
+    return found
 
 
 def matches_name(name: str, namespec: str) -> bool:
@@ -170,7 +176,7 @@ def _not_empty(host: str | None) -> str | None:
     return host
 
 
-NAME_HELP: Final = "A program, an application, a process ('group:name') or a group ('group:*')."
+NAME_HELP: Final = "A program, an application, 'group:program', 'group:process' or 'group:*'."
 NameArgument = Annotated[
     str,
     typer.Argument(

@@ -13,9 +13,8 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Annotated, Any
 
-from supvisors.cli.errors import FAILURE, SUCCESS, print_error, suppress_broken_pipe
+from supvisors.cli.errors import FAILURE, SUCCESS, print_error
 from supvisors.client.errors import CommandError
-from supvisors.text.plain_text import printable
 
 
 def several(command: Callable[..., None]) -> Callable[..., int]:
@@ -47,23 +46,14 @@ def several(command: Callable[..., None]) -> Callable[..., int]:
     return each
 
 
-def for_each(
-    given: list[str], command: Callable[[str], None], *, print_headings: bool = False
-) -> int:
-    """Run a command for each distinct name, and return the exit status.
-
-    Args:
-        print_headings: print a heading with the name first, for output that does not include it.
-    """
+def for_each(given: list[str], command: Callable[[str], None]) -> int:
+    """Run a command for each distinct name, and return the exit status."""
     names = list(dict.fromkeys(given))
-    if len(names) == 1:  # no heading, and errors go to the caller
+    if len(names) == 1:  # errors go to the caller
         command(*names)
         return SUCCESS
     status = SUCCESS
     for name in names:
-        if print_headings:
-            with suppress_broken_pipe():
-                print(f"==> {printable(name)} <==")
         try:
             command(name)
         except CommandError as error:
