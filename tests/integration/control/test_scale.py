@@ -82,13 +82,21 @@ def test_scaling_from_3_to_6_to_2_changes_no_other_pid(hosts: LiveCluster) -> No
     assert not hosts.by_name["beta"].rpc().supvisors.start_programs("shop")["changed"]
 
 
+def test_restart_by_the_name_of_the_program_keeps_its_count(hosts: LiveCluster) -> None:
+    cli(hosts, "scale shop:worker 2")
+    before = pids(hosts)
+    cli(hosts, "restart shop:worker")
+    after = pids(hosts)
+    assert after.keys() == set(WORKERS[:2])
+    assert all(before[name] != pid for name, pid in after.items())
+
+
 def test_bad_input_is_rejected_with_the_fix(hosts: LiveCluster) -> None:
     api = hosts.by_name["beta"].rpc().supvisors
     api.scale("shop:worker", 2)
     before = pids(hosts)
     for signed in ("+1", "-1"):
         assert "not a count" in cli(hosts, f"scale shop:worker {signed}", status=2)
-    assert "'shop:*'" in cli(hosts, "restart shop:worker", status=1)
     for name, count, fix in (
         ("shop:worker", 7, "raise numprocs"),
         ("shop:8-queue", 1, "Did you mean 'shop:worker'"),

@@ -21,6 +21,7 @@ from supvisors.agent.handlers import (
     Computation,
     Deferred,
     Immediate,
+    Parallel,
     Verified,
     perform,
 )
@@ -63,6 +64,7 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "file": ("", "12@beta"),
     "role": ("admin",),
     "pattern": ("", "shop:", "^tool", "(a+)+"),
+    "signal": ("HUP", 10),
     "level": ("debug", 30),
     "user": ("alice",),
     "at_a_time": (1, 2),
@@ -198,6 +200,10 @@ class XmlRpc(FuzzTarget):
         if isinstance(result, Immediate):
             cluster.handle_input(result.input_)
             result = result.result(core.view())
+        elif isinstance(result, Parallel):
+            for name, make_input in result.parts.items():
+                cluster.handle_input(make_input(f"{self._sent} {name}"))
+            result = result.make_result({})
         elif isinstance(result, Deferred):
             outputs = cluster.handle_input(result.make_input(self._sent))
             cluster.run_for(self.rng.choice((0, 0, 1, 5)))
