@@ -57,7 +57,13 @@ class HostMaintenance:
                     _check(self._hello.conf, self._hello.classic.directory)
                 )
             return await self._check
-        done = await (do(action, digest=argument) if action == "update" else do(action))
+        if self._hello.plugin.startswith("2."):
+            return _failed(
+                f"its supervisord still runs the plugin of Supvisors {self._hello.plugin}. Hint: "
+                "restart that supervisord, or run 'supervisorctl update' on that host"
+            )
+        digest, _, step = argument.partition(" ")
+        done = await (do(action, digest=digest, step=step) if action == "update" else do(action))
         if done.fault or action != "reread":
             return done
         return _result(self._reread_result(json.loads(done.result)))
@@ -77,13 +83,7 @@ class HostMaintenance:
             notes.append(
                 f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
-        return RereadBody(
-            added=read["added"],
-            changed=read["changed"],
-            removed=read["removed"],
-            notes=notes,
-            digest=read["digest"],
-        )
+        return msgspec.convert({**read, "notes": notes}, RereadBody)
 
 
 def versions(hello: HelloFrame, package: str, supervisor_package: str) -> VersionsBody:

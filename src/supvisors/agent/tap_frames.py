@@ -160,11 +160,12 @@ class ReportsFrame(msgspec.Struct, tag="reports"):
 
 
 class AddedFrame(msgspec.Struct, tag="added"):
-    """The plugin's message that a process group was added to supervisord."""
+    """The plugin's message that a group was added, or changed from the processes in `was`."""
 
     seq: int
     group: str
     processes: list[ProcessFrame]
+    was: list[ProcessFrame] = []
 
 
 class RemovedFrame(msgspec.Struct, tag="removed"):
@@ -311,9 +312,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
             case EventFrame():
                 group = groups.setdefault(record.group, {})
                 group[record.name] = _before(record, group.get(record.name))
-            case AddedFrame():
-                groups.pop(record.group, None)
-            case RemovedFrame():
+            case AddedFrame() | RemovedFrame():
                 groups[record.group] = {info.name: info for info in _infos(record.was)}
             case ResetFrame():
                 groups = {}

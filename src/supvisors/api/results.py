@@ -645,51 +645,49 @@ class RestoreBody(TypedDict):
 class RereadBody(TypedDict):
     """The process groups that a configuration update would add, change or remove.
 
+    `restarts`, `stops` and `new` name the processes that it would restart, stop and add. Among the
+    `restarts`, `jobs` are init jobs, and `failing` do not work now. `active` means that a process
+    of these groups runs on the host, and `unfinished` that an earlier update was not completed.
     `notes` lists changes that need a manual step.
     """
 
     added: list[str]
     changed: list[str]
     removed: list[str]
+    restarts: list[str]
+    stops: list[str]
+    new: list[str]
+    jobs: list[str]
+    failing: list[str]
+    active: bool
+    unfinished: bool
     notes: list[str]
     digest: str
 
 
-class GroupHealthBody(TypedDict):
-    """The health of one group on one host.
-
-    `healthy_s` is the shortest time for which one of its processes has been RUNNING (or READY, if
-    it has checks) without a failure, or -1 if none is. `starting` describes the processes that are
-    starting or recovering from a failure, and `failed` those that stay down after one, or are LATE
-    or UNHEALTHY. `crashes` counts the exits with an unexpected status since the group was added,
-    and `last_crash` describes one of them.
-    """
-
-    name: str
-    healthy_s: float
-    starting: list[str]
-    failed: list[str]
-    crashes: int
-    last_crash: str
-
-
 class UpdateBody(TypedDict):
-    """The progress of a host's last configuration update. `digest` is empty if there was none.
+    """The progress of a host's last configuration update, or of its reversal.
 
-    `done` and `waiting` list groups. `problem` is the error that aborted the update, or empty.
-    `starting` and `failed` describe the processes of the updated groups, and `down` names those
-    that the update stopped and that have not started here again. `groups` has every group of the
-    host with a process that runs or has failed, whether or not the update changed it.
+    `digest` is empty if there was none. `state` is `unfinished`, `finished` or `reverted`. `done`
+    and `waiting` list groups, and `stopping` the processes that have yet to stop. `problem` is the
+    first failure, `reverted_for` the one that caused the reversal, and `output` the end of the
+    failed program's output. Of the new processes, `starting` describes those that do not work yet,
+    `jobs` names the running init jobs, and `down` those that the master may have yet to start.
+    `healthy_s` is the shortest time for which one has worked, or -1 if none works.
     """
 
     digest: str
+    state: str
     done: list[str]
     waiting: list[str]
+    stopping: list[str]
     problem: str
+    reverted_for: str
+    output: str
     starting: list[str]
-    failed: list[str]
+    jobs: list[str]
     down: list[str]
-    groups: list[GroupHealthBody]
+    healthy_s: float
 
 
 class RemovalBody(TypedDict):

@@ -168,6 +168,15 @@ _HERE = Parameter(
     default=False,
 )
 _ROLLING = Parameter("rolling", int, "Restart this many processes at a time; 0 means all.", 0)
+#: The default time for which a new process must run before a rollout continues.
+HEALTHY_TIME_S: Final = 10
+HEALTHY_TIME_MAX_S: Final = 86_400
+_HEALTHY_TIME = Parameter(
+    "healthy_time",
+    int,
+    "With `rolling`, for how many seconds each new process must run without a failure.",
+    HEALTHY_TIME_S,
+)
 #: A command and its preview take the same parameters.
 _START = (_EITHER, _STRATEGY, _ONLY_ON, _ARGS, _HERE)
 _STOP = (_EITHER, _ONLY_ON)
@@ -219,6 +228,14 @@ _ONLY_DEAD = Parameter(
     "only_dead", bool, "Remove no host unless all of them are dead.", default=False
 )
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
+_STEP = Parameter(
+    "step",
+    str,
+    "`apply` loads the changes, and `try` also reverts them if a changed program fails. `announce` "
+    "precedes either, and makes the host warn if the update is abandoned. `revert` undoes a `try`, "
+    "and `finish` ends the trial.",
+    "apply",
+)
 _TEXT = Parameter(
     "text", str, "The content of a rules file. The default is the configured file.", ""
 )
@@ -351,7 +368,7 @@ _ROWS: Final = (
                 (_ADDRESS,), results.RereadBody, routing=Routing.NAMED_HOST),
     CommandSpec("update_groups", _ADMIN, "POST /addresses/{name}/update",
                 "Start applying the changes that `reread_configuration` returned.",
-                (_ADDRESS, _DIGEST), results.UpdateBody, is_asynchronous=True,
+                (_ADDRESS, _DIGEST, _STEP), results.UpdateBody, is_asynchronous=True,
                 routing=Routing.NAMED_HOST,
                 details="The call fails if they are outdated, and never applies them twice."),
     CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
@@ -369,7 +386,7 @@ _ROWS: Final = (
                 (*_STOP, _WAIT), results.ControlBody, is_stop=True),
     CommandSpec("restart_programs", _OPERATE, "POST /programs/{name}/restart",
                 "Stop an application or processes, then start them.",
-                (*_RESTART, _WAIT), results.ControlBody),
+                (*_RESTART, _WAIT, _HEALTHY_TIME), results.ControlBody),
     CommandSpec("signal_programs", _OPERATE, "POST /programs/{name}/signal",
                 "Send a signal to all running copies of an application or processes.",
                 (_EITHER, _SIGNAL, _ONLY_ON), results.ControlBody),

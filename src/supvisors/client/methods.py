@@ -190,9 +190,9 @@ class CommandMethods:
         """Reread a supervisord's configuration, and return the changes without applying them."""
         return cast("results.RereadBody", self._call("reread_configuration", name))
 
-    def update_groups(self, name: str, digest: str) -> results.UpdateBody:
+    def update_groups(self, name: str, digest: str, *, step: str = "apply") -> results.UpdateBody:
         """Start applying the changes that `reread_configuration` returned."""
-        return cast("results.UpdateBody", self._call("update_groups", name, digest))
+        return cast("results.UpdateBody", self._call("update_groups", name, digest, step))
 
     def get_update(self, name: str) -> results.UpdateBody:
         """Return the progress of the last update on a host."""
@@ -235,12 +235,21 @@ class CommandMethods:
         args: str = "",
         rolling: int = 0,
         wait: bool = True,
+        healthy_time: int = 10,
     ) -> results.ControlBody:
         """Stop an application or processes, then start them."""
         return cast(
             "results.ControlBody",
             self._call(
-                "restart_programs", name, strategy, address, args, rolling, wait, is_slow=wait
+                "restart_programs",
+                name,
+                strategy,
+                address,
+                args,
+                rolling,
+                wait,
+                healthy_time,
+                is_slow=wait,
             ),
         )
 

@@ -416,6 +416,8 @@ class Failover(StrEnum):
 
 #: The default time that a program with a readiness or liveness check has for its start.
 START_ALLOWANCE_S: Final = 60
+#: Exceeds every value in a stop order. Unlike infinity, it is valid in JSON.
+_ORDER_MAX: Final = 2**62
 
 
 class CheckKind(StrEnum):
@@ -598,6 +600,20 @@ class ProcessRule:
     def stop_rank(self) -> int:
         """The effective stop sequence, which defaults to the start sequence."""
         return self.start_sequence if self.stop_sequence is None else self.stop_sequence
+
+    def stop_order(
+        self, requires_depth: int, kind: ProgramKind, priority: int, stop_wait_s: int
+    ) -> tuple[int, ...]:
+        """Return its place in the stop order of its application. The highest value stops first.
+
+        The last three arguments come from its Supervisor section.
+        """
+        if not self.has_failover:
+            return self.stop_rank, requires_depth
+        if kind is ProgramKind.FLOATING_ADDRESS and self.stop_sequence is None:
+            return (-_ORDER_MAX,)
+        depth = _ORDER_MAX if self.has_no_dependents else requires_depth
+        return self.stop_rank, depth, priority, stop_wait_s
 
     @property
     def is_by_index(self) -> bool:

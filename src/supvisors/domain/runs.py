@@ -141,6 +141,18 @@ BY_COMMAND: Final = ProcessCause(CauseCode.OPERATOR, "an operator sent a command
 BY_LOCAL_COMMAND: Final = BY_COMMAND._replace(text=f"{BY_COMMAND.text}, for this host only")
 
 
+class UpdateStage(StrEnum):
+    """The effect of `cluster update` on one program of one host."""
+
+    NONE = ""
+    #: Its definition is about to be replaced, so it must not start again yet.
+    REPLACEMENT = "replacement"
+    #: Its group has definitions that are not proven yet, so a failure is retried on this host.
+    TRIAL = "trial"
+    #: An unfinished update removes it from this host, or has done so.
+    REMOVAL = "removal"
+
+
 class HealthState(IntEnum):
     """The result of the health checks of one process on one host."""
 
@@ -192,6 +204,8 @@ FENCE_MARGIN: Final = 4 / 3
 HOST_FAILURES_MAX: Final = 3
 #: A failure does not count as consecutive if the program had worked for this long.
 STABLE_S: Final = 600.0
+#: A program is slow to stop if its `stopwaitsecs` exceeds this, which is Supervisor's default.
+SLOW_STOP_S: Final = 10
 
 
 @immutable
@@ -226,7 +240,7 @@ class Run:
         awaits_readiness: it has been RUNNING, but none of its processes has passed the readiness
             check yet, so its start is not complete. It keeps its value when the run ends.
         failures: the consecutive crashes and health restarts of a service on this host. The count
-            begins with that of the start command.
+            begins with that of the start command. For other programs it stops at 1.
         was_unhealthy: the host has ended the run because its process was UNHEALTHY.
     """
 
@@ -283,6 +297,7 @@ class ProgramReport:
     namespec: str
     highest_run_id: int = 0
     run: Run | None = None
+    update: UpdateStage = UpdateStage.NONE
 
 
 @immutable
@@ -350,6 +365,9 @@ class Instruction:
         has_replicas: its rule allows a copy on each host, in spite of `failover`.
         is_assigned_here: a director knows that this host has the program, under `failover`.
         shares_host: all programs of its application run on one host, under `failover`.
+        is_init_job: its rule has `wait_exit`.
+        stop_order: its place in the stop order of its application. The highest value stops first.
+        application_order: the stop sequence of its application, and how many others that requires.
     """
 
     namespec: str
@@ -376,6 +394,9 @@ class Instruction:
     has_replicas: bool = False
     is_assigned_here: bool = False
     shares_host: bool = False
+    is_init_job: bool = False
+    stop_order: tuple[int, ...] = ()
+    application_order: tuple[int, ...] = ()
 
     @property
     def is_held(self) -> bool:

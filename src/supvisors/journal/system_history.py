@@ -55,6 +55,7 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "supervisord_ending": _Template("address", "{address}", "its supervisord is starting a {mode}"),
     "supervisord_reloaded": _Template("address", "{address}", "its supervisord has reloaded"),
     "group_added": _Template("address", "{address}", "group {group} was added"),
+    "group_changed": _Template("address", "{address}", "group {group} was changed"),
     "group_removed": _Template("address", "{address}", "group {group} was removed"),
     "host_fenced": _Template("operator", "{address}", "was fenced", "requested on {by}"),
     "host_unfenced": _Template("operator", "{address}", "was unfenced", "requested on {by}"),

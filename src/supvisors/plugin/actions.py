@@ -76,7 +76,7 @@ class SupervisorActions:
             "shutdown": self._shutdown,
             "witness": self._handle_probe_request,
             "reread": lambda: json.dumps(update.reread()),
-            "update": lambda digest: json.dumps(update.begin(digest)),
+            "update": lambda **step: json.dumps(update.perform(**step)),
             "progress": lambda: json.dumps(update.progress()),
         }
 

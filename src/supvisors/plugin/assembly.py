@@ -85,6 +85,7 @@ class Assembly:
         self._supervisord: Any = None
         self._accesses: list[RpcAccess] = []
         self._actions: SupervisorActions | None = None
+        self._update: GroupUpdate | None = None
 
     def attach(self, supervisord: Any) -> None:
         """Subscribe to the events of a supervisord that is starting or reloading.
@@ -124,9 +125,9 @@ class Assembly:
         self._guard.wrap(self._hook_left_stops, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._has_stopped_group)
-        update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
+        self._update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
         self._actions = SupervisorActions(
-            supervisord, wakeups.soon, self._configure_probes, update, self.runs
+            supervisord, wakeups.soon, self._configure_probes, self._update, self.runs
         )
         self._guard.wrap(self.runs.begin, None)(supervisord, wakeups)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
@@ -195,7 +196,8 @@ class Assembly:
 
     def _warnings(self) -> list[dict[str, str]]:
         problems = (self._directory.problem, self._pid_table.problem, self.runs.files.problem)
-        return [asdict(problem) for problem in problems if problem]
+        update = self._update and self._guard.wrap(self._update.warning, None)()
+        return [asdict(problem) for problem in (*problems, update) if problem]
 
     def _forward_log_reopening(self) -> None:
         """Make the agent reopen its log whenever supervisord does.

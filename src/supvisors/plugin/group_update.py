@@ -1,85 +1,75 @@
-"""Performs `supervisorctl reread` and `update` step by step, without blocking supervisord.
+"""Rereads the configuration, and loads or reverts its changes without blocking supervisord.
 
 An update applies exactly the changes that an earlier reread reported, or fails without changing
-anything. Once started, it continues without the agent. Its stops and removals share one caller ID,
-so the stops are not recorded as an operator's intent.
+anything. Once started, it continues without the agent and without the command, and so does the
+reversal after a failure. The master follows it through `ProgramReport.update`.
 """
 
 from __future__ import annotations
 
-import contextlib
+import copy
 import hmac
-import itertools
 import secrets
 import time
-from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import supervisor.options
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
-from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
+from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
-from supvisors.domain.runs import BY_UPDATE, HealthState, Phase
-from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
+from supvisors.domain.notice import Notice
+from supvisors.domain.runs import SLOW_STOP_S, UpdateStage
+from supvisors.plugin.group_change import GroupChange
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.rpc.callers import own_caller
-from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns, spawn_error_of
+from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.tap.run_control import RunControl
-from supvisors.supervision.runs.tracker import RunTracker
+from supvisors.plugin.trial import Trial, condition
 from supvisors.text.expansion import strict_expansion, without_environment
 
 #: How long to wait for a process to exit after its SIGKILL was due.
 KILL_TIMEOUT_S: Final = 30
+#: After this long without a request, the command counts as interrupted.
+COMMAND_SILENCE_S: Final = 5
+#: The trial of an interrupted update ends when the new processes have worked for this long.
+UNATTENDED_TRIAL_S: Final = 60
+#: While a warning depends on the files, they are parsed at most this often.
+COMPARE_PERIOD_S: Final = 2
 PROBLEM_LENGTH_MAX: Final = 800
 _DIGEST_LENGTH: Final = 16
-_LEAVING: Final = (
-    "supervisord is shutting down or reloading; it will load the whole configuration when it "
-    "starts again"
-)
-#: Caller IDs for updates. They are negative because HTTP connections count from 0.
-_callers: Final = itertools.count(-1, -1)
-
-
-@dataclass(frozen=True)
-class _Step:
-    """The update of one group: remove the configuration `old`, then add `new`; each may be None."""
-
-    name: str
-    old: Any
-    new: Any
-
-    @property
-    def change(self) -> str:
-        return "added" if self.old is None else "removed" if self.new is None else "changed"
-
-    @property
-    def has_agent(self) -> bool:
-        configs = [c for group in (self.old, self.new) if group for c in group.process_configs]
-        return any((c.environment or {}).get(TAP_VARIABLE) == PATHS.tap for c in configs)
+_KINDS: Final = ("removed", "changed", "added")
+_AGAIN: Final = "Hint: run the update again"
 
 
 @dataclass
 class _Update:
-    """The state of a running or finished update.
+    """One update of this host, or its reversal.
 
     Attributes:
-        deadline_s: when stopping the current group times out, on `time.monotonic`; None until that
-            stop begins.
+        batches: the remaining changes. Those of one batch proceed side by side.
+        previous: the configuration to which each group returns after a failure, or None for none.
+        interrupted: the processes that were running when the update stopped them.
+        deadline_s: when the stops time out, on `time.monotonic`.
+        problem: the error that has aborted it, or ''.
+        failure, output: for a reversal, those of the failed trial.
     """
 
-    digest: str = ""
-    steps: deque[_Step] = field(default_factory=deque)
-    done: list[_Step] = field(default_factory=list)
+    trial: Trial
+    changes: list[GroupChange] = field(default_factory=list)
+    batches: list[list[GroupChange]] = field(default_factory=list)
+    previous: dict[str, Any] = field(default_factory=dict)
+    interrupted: set[ProcessHooks] = field(default_factory=set)
+    deadline_s: float = 0.0
+    is_on_trial: bool = False
     problem: str = ""
-    deadline_s: float | None = None
-    caller: int = field(default_factory=lambda: next(_callers))
+    failure: str = ""
+    output: str = ""
 
     @property
-    def is_in_progress(self) -> bool:
-        return bool(self.steps) and not self.problem
+    def waiting(self) -> list[GroupChange]:
+        return [change for batch in self.batches for change in batch]
 
 
 class GroupUpdate:
@@ -87,7 +77,6 @@ class GroupUpdate:
 
     Args:
         soon: makes supervisord run its next loop iteration without waiting.
-        runs: has the results of the health checks, and restarts unhealthy processes.
     """
 
     def __init__(
@@ -99,77 +88,107 @@ class GroupUpdate:
         self._supervisord = supervisord
         self._soon = soon
         self._secret = secrets.token_bytes(16)
-        self._run = _Update()
+        self._update = _Update(Trial(runs.tracker))
+        self._state = "finished"
+        self._announced: list[GroupChange] = []
+        self._announced_digest = ""
+        self._applied_digest = ""
+        self._requested_s = 0.0
+        self._unsettled_s = 0.0
+        self._next_comparison_s = 0.0
         self._is_hooked = False
 
+    # --- requests --------------------------------------------------------------------------
+
     def reread(self) -> dict[str, Any]:
-        """Reread the configuration; return the pending changes, their digest and our options."""
+        """Reread the configuration; return the fields of a `RereadBody`, and our options."""
         found = self._read()
-        steps = [step for step in found if not step.has_agent]
+        changes = [each for each in found if not each.has_agent]
+        members = (hooks for each in changes for hooks in hooks_in(each.group))
         return {
-            **{
-                w: [s.name for s in steps if s.change == w] for w in ("added", "changed", "removed")
-            },
-            "digest": self._digest(steps),
-            "spared": [step.name for step in found if step.has_agent],
+            **{kind: [each.name for each in changes if each.kind == kind] for kind in _KINDS},
+            "restarts": _names(each.restarted for each in changes),
+            "stops": _names(set(each.alive).difference(each.restarted) for each in changes),
+            "new": [name for each in changes for name in each.added],
+            "jobs": _names(each.jobs for each in changes),
+            "failing": _names(map(self._failing, changes)),
+            "active": not all(hooks.is_stopped for hooks in members),
+            "unfinished": self._state == "unfinished",
+            "digest": self._digest(changes),
+            "spared": [each.name for each in found if each.has_agent],
             "options": self._supervisord.options.supvisors.effective,
         }
 
-    def begin(self, digest: str) -> dict[str, Any]:
-        """Start to apply the configuration changes that `digest` identifies; return the progress.
-
-        An update that has already started is not started again.
+    def perform(self, digest: str, step: str = "apply") -> dict[str, Any]:
+        """Perform a step of `update_groups` in `api/table.py`, and return the progress.
 
         Raises:
-            RPCError: the changes no longer match the digest, or the configuration cannot be reread.
+            RPCError: the digest is outdated, or the configuration cannot be reread.
         """
-        if digest != self._run.digest or not digest:
-            steps = [step for step in self._read() if not step.has_agent]
-            if digest != self._digest(steps):
-                text = "the configuration or the active groups changed after the preview"
-                raise RPCError(
-                    Faults.FAILED, f"nothing was updated because {text}. Hint: run the update again"
-                )
-            self._run = _Update(digest, deque(steps))
-            self._hook()
+        if step == "announce":
+            self._announce(digest)
+        elif step in ("apply", "try"):
+            if digest != self._applied_digest:
+                self._apply(digest, reverts=step == "try")
+        elif digest not in (self._announced_digest, self._applied_digest):
+            text = f"its supervisord was reloaded, or updated by another command. {_AGAIN}"
+            raise RPCError(Faults.FAILED, text)
+        elif step == "revert":
+            self._revert()
+        elif not self._update.batches:
+            self._update = _Update(Trial(self._tracker))
+            self._state = "reverted" if self._state == "reverted" else "finished"
+        self._report_stages()
         return self.progress()
 
     def progress(self) -> dict[str, Any]:
-        """Return the progress of the last update, and the current health of the groups."""
-        run = self._run
-        groups = self._supervisord.process_groups
-        processes = {
-            f"{step.name}:{name}": process
-            for step in run.done
-            if step.new is not None and step.name in groups
-            for name, process in groups[step.name].processes.items()
-        }
-        starting_states = (ProcessStates.STARTING, ProcessStates.BACKOFF)
+        """Return the state of the last update, as an `UpdateBody`."""
+        self._requested_s = time.monotonic()
+        update = self._update
+        waiting = dict.fromkeys(each.name for each in update.waiting)
         return {
-            "digest": run.digest,
-            "done": [step.name for step in run.done],
-            "waiting": [step.name for step in run.steps],
-            "problem": run.problem,
-            "starting": [
-                name for name, process in processes.items() if process.state in starting_states
-            ],
-            "failed": [f"{name} {why}" for name, p in processes.items() if (why := _failure(p))],
-            "down": [
-                name
-                for name in processes
-                if (last := self._tracker.run(name)) and last.phase is Phase.STOPPED_BY_UPDATE
-            ],
-            "groups": [
-                health for each in groups.values() if (health := _group_health(each, self._tracker))
-            ],
+            "digest": self._applied_digest,
+            "state": self._state,
+            "done": [each.name for each in update.changes if each.name not in waiting],
+            "waiting": list(waiting),
+            "stopping": _names(each.alive for each in update.waiting),
+            "problem": update.problem or update.trial.failure,
+            "reverted_for": update.failure,
+            "output": update.output or update.trial.output,
+            **update.trial.describe(),
         }
 
-    def _read(self) -> list[_Step]:
+    def warning(self) -> Notice | None:
+        """Return the warning about an update that was interrupted or reverted, if there is one."""
+        is_attended = time.monotonic() < self._requested_s + COMMAND_SILENCE_S
+        if self._state == "finished" or (self._state == "unfinished" and is_attended):
+            return None
+        update = self._update
+        names = sorted({each.name for each in (*self._announced, *update.changes)})
+        is_idle = not update.is_on_trial if self._state == "reverted" else not update.changes
+        if is_idle and self._agrees_with_files(names):
+            self._state = "finished"
+            self._report_stages()
+            return None
+        subject = f"the update of {', '.join(names)[:100]}"
+        if self._state == "unfinished":
+            hint = "run 'supvisors cluster update' again"
+            return Notice("update_unfinished", f"{subject} is unfinished", hint)
+        return Notice(
+            "update_reverted",
+            f"{subject} was reverted, so the configuration files differ from the running "
+            "definitions. A restart of supervisord would load the files",
+            "restore the files, or correct them and run 'supvisors cluster update'",
+        )
+
+    # --- the files -------------------------------------------------------------------------
+
+    def _read(self) -> list[GroupChange]:
         """Reread the configuration; return the changes in `supervisorctl update` order."""
-        if self._run.is_in_progress:
+        if waiting := self._update.waiting:
             text = (
-                f"another update is in progress (at the group {self._run.steps[0].name}). Hint: "
-                "try again when it has finished"
+                f"another update is in progress (at the group {waiting[0].name}). Hint: try again "
+                "when it has finished"
             )
             raise RPCError(Faults.FAILED, text)
         if self._is_leaving():
@@ -185,22 +204,136 @@ class GroupUpdate:
             message = " ".join(message.split())[:PROBLEM_LENGTH_MAX]
             hint = "correct the configuration; run 'supvisors cluster check' for details"
             raise RPCError(Faults.CANT_REREAD, f"{message}. Hint: {hint}") from error
+        self._next_comparison_s = 0.0
         added, changed, removed = self._supervisord.diff_to_active()
-        groups = self._supervisord.process_groups
-        return [
-            *(_Step(old.name, old, None) for old in removed),
-            *(_Step(new.name, groups[new.name].config, new) for new in changed),
-            *(_Step(new.name, None, new) for new in added),
-        ]
+        configs = {old.name: None for old in removed} | {new.name: new for new in changed + added}
+        return [GroupChange(self._supervisord, self._runs, *each) for each in configs.items()]
 
-    def _digest(self, steps: list[_Step]) -> str:
-        """Return a digest of the steps. It is keyed, so it cannot be used to guess passwords."""
-        facts = [
-            self._run.digest,
-            *((step.name, step.change, _canonical(step.new)) for step in steps),
-        ]
-        text = ascii(facts).encode()
+    def _read_previewed(self, digest: str) -> list[GroupChange]:
+        changes = [each for each in self._read() if not each.has_agent]
+        if digest != self._digest(changes):
+            text = "the configuration or the active groups changed after the preview"
+            raise RPCError(Faults.FAILED, f"nothing was updated because {text}. {_AGAIN}")
+        return changes
+
+    def _digest(self, changes: list[GroupChange]) -> str:
+        """Return a digest of the changes. It is keyed, so it cannot be used to guess passwords."""
+        facts = [(each.name, each.kind, _canonical(each.new)) for each in changes]
+        text = ascii([self._applied_digest, facts]).encode()
         return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
+
+    def _agrees_with_files(self, names: list[str]) -> bool:
+        """Return True if a comparison is due, and the files define these groups as they run."""
+        began_s = time.monotonic()
+        if began_s < self._next_comparison_s:
+            return False
+        # Unlike a reread, parsing into a copy has no effect on supervisord.
+        options = copy.copy(self._supervisord.options)
+        options.environ_expansions = dict(options.environ_expansions)
+        options.configroot = copy.copy(options.configroot)
+        options.configroot.supervisord = copy.copy(options.configroot.supervisord)
+        try:
+            configs = options.read_config(options.configfile).process_group_configs
+        except ValueError:
+            return False
+        finally:
+            pause_s = 100 * (time.monotonic() - began_s)  # at most 1% of supervisord's time
+            self._next_comparison_s = began_s + max(pause_s, COMPARE_PERIOD_S)
+        written = {each.name: each for each in configs}
+        return all(written.get(name) == self._loaded_config(name) for name in names)
+
+    def _loaded_config(self, name: str) -> Any:
+        group = self._supervisord.process_groups.get(name)
+        return group and group.config
+
+    # --- the steps -------------------------------------------------------------------------
+
+    def _announce(self, digest: str) -> None:
+        self._announced = self._read_previewed(digest)
+        self._announced_digest = digest
+        if self._state != "unfinished":
+            self._update = _Update(Trial(self._tracker))
+        self._state = "unfinished"
+        self._update.problem = ""
+        self._update.trial.repeat()
+        self._update.is_on_trial = bool(self._update.changes)
+
+    def _apply(self, digest: str, *, reverts: bool) -> None:
+        changes = self._read_previewed(digest)
+        needs_master = any(each.order and each.new and each.alive for each in changes)
+        if needs_master and not self._tracker.conditions.has_master:
+            raise RPCError(
+                Faults.FAILED,
+                "nothing was updated because the host has no master, which must start the programs "
+                "again. Hint: run the update again when 'supvisors status' shows a master",
+            )
+        self._applied_digest = digest
+        self._state = "unfinished" if digest == self._announced_digest else "finished"
+        self._begin(changes)
+        self._update.previous = {each.name: each.old for each in changes if reverts}
+
+    def _revert(self) -> None:
+        """Return to the previous definitions. Without an update, only begin to warn."""
+        failed = self._update
+        if failed.changes and not failed.previous:
+            return  # it is to be kept, or is itself a reversal
+        self._state = "reverted"
+        self._announced += failed.changes
+        output = failed.trial.last_output()
+        touched = {hooks.group for hooks in failed.interrupted}
+        self._begin(
+            [
+                GroupChange(self._supervisord, self._runs, name, old, failed.interrupted)
+                for name, old in failed.previous.items()
+                if name in touched or old is not self._loaded_config(name)
+            ]
+        )
+        self._update.interrupted = failed.interrupted
+        self._update.failure = failed.problem or failed.trial.failure
+        self._update.output = output
+        self._guard.log("warn", f"reverting the update: {self._update.failure or 'by a command'}")
+
+    def _begin(self, changes: list[GroupChange]) -> None:
+        outdated = {hooks for each in changes for hooks in each.outdated}
+        unchanged = (h for each in changes for h in hooks_in(each.group) if h not in outdated)
+        waits_s = [hooks.process.config.stopwaitsecs for hooks in outdated]
+        batches = [[each for each in changes if each.kind == kind] for kind in _KINDS]
+        if max(waits_s, default=0) > SLOW_STOP_S:
+            # The repair of a server must not wait for a worker that finishes a long job.
+            free = (each for each in changes if self._state == "reverted" or not each.jobs)
+            repairs = (each.split_off(self._failing(each)) for each in free)
+            batches.insert(0, list(filter(None, repairs)))
+        self._update = _Update(
+            Trial(self._tracker, unchanged),
+            changes,
+            list(filter(None, batches)),
+            deadline_s=time.monotonic() + sum(waits_s) + KILL_TIMEOUT_S,
+            is_on_trial=bool(changes),
+        )
+        self._report_stages()
+        self._hook()
+        self._soon()
+
+    def _failing(self, change: GroupChange) -> list[ProcessHooks]:
+        """Return the outdated processes that should work but do not."""
+        found = ((hooks, condition(self._tracker, hooks)) for hooks in change.restarted)
+        return [hooks for hooks, each in found if each.failed or each.starting]
+
+    def _report_stages(self) -> None:
+        update = self._update
+        groups = self._supervisord.process_groups
+        tried = update.changes if update.is_on_trial else []
+        planned = [*self._announced, *update.changes] if self._state == "unfinished" else []
+        names = {
+            UpdateStage.TRIAL: _names(hooks_in(groups.get(each.name)) for each in tried),
+            UpdateStage.REMOVAL: _names(each.removed for each in planned),
+            UpdateStage.REPLACEMENT: _names(each.outdated for each in update.waiting),
+        }
+        if self._state == "reverted":  # what the update has removed is about to return
+            names[UpdateStage.REPLACEMENT] += (n for each in update.waiting for n in each.added)
+        self._tracker.programs.set_stages({n: stage for stage in names for n in names[stage]})
+
+    # --- supervisord's loop ----------------------------------------------------------------
 
     def _is_leaving(self) -> bool:
         return bool(self._supervisord.options.mood < SupervisorStates.RUNNING)
@@ -211,83 +344,88 @@ class GroupUpdate:
             return
         tick = self._supervisord.tick
         advance = self._guard.wrap(self._advance, False)
+        abort = self._guard.wrap(self._abort, None)
 
         def tick_and_advance(*arguments: Any, **options: Any) -> Any:
-            if self._run.is_in_progress and not advance():
-                self._run.problem = "internal error in supervisord. Hint: see supervisord's log"
+            if self._update.is_on_trial and not advance():
+                abort("internal error in supervisord. Hint: see supervisord's log")
             return tick(*arguments, **options)
 
         self._supervisord.tick = tick_and_advance
         self._is_hooked = True
 
     def _advance(self) -> bool:
-        """Continue to remove or add the next group of the update, and return True.
+        """Continue the update and its trial, and return True.
 
         The caller's `Guard` wrapper returns False instead if this raises an exception.
         """
-        run = self._run
-        step = self._run.steps[0]
-        group = self._supervisord.process_groups.get(step.name)
-        if self._is_leaving() and run.deadline_s is None:
-            run.problem = _LEAVING
-        elif (group.config if group else None) is not step.old:
-            run.problem = (
-                f"the group {step.name} was added or removed by another command during the "
-                "update. Hint: run the update again"
-            )
-        elif group is None or self._remove(group):
-            self._add(step)
-        if run.problem:
-            self._guard.log("warn", f"the update has failed: {run.problem}")
+        update = self._update
+        if self._is_leaving():
+            update.previous = {}
+            self._abort("supervisord is shutting down or reloading, and will load the files again")
+            return True
+        if update.batches:
+            self._advance_batch(update.batches[0])
+            update.batches = list(filter(None, update.batches))
+        update.trial.check()
+        now_s = time.monotonic()
+        if update.previous and (update.problem or update.trial.failure):
+            self._revert()
+            self._advance()  # before `autorestart` runs the failed program again
+        elif update.batches or (self._state != "reverted" and update.trial.unsettled()):
+            self._unsettled_s = now_s
+        elif now_s > max(self._unsettled_s, self._requested_s) + UNATTENDED_TRIAL_S:
+            update.is_on_trial = False
+            self._report_stages()
         return True
 
-    def _remove(self, group: Any) -> bool:
-        """Stop a group and remove it once it has stopped; return whether it has been removed."""
-        run = self._run
-        name = group.config.name
-        if run.deadline_s is None:
-            wait_s = max((c.stopwaitsecs for c in group.config.process_configs), default=0)
-            run.deadline_s = time.monotonic() + wait_s + KILL_TIMEOUT_S
-        with own_caller(run.caller):
-            for process in sorted(group.processes.values()):
-                if problem := self._stop(process):
-                    run.problem = f"cannot remove the group {name}: {problem[:PROBLEM_LENGTH_MAX]}"
-                    return False
-            if self._supervisord.remove_process_group(name):
-                return True
-        if time.monotonic() > run.deadline_s:
-            run.problem = (
-                f"timed out waiting for the group {name} to stop. Hint: check 'supervisorctl "
-                "status' on that host"
+    def _advance_batch(self, batch: list[GroupChange]) -> None:
+        """Stop the groups in the order of their applications, and load those that have stopped."""
+        update = self._update
+        for change in batch:
+            if self._supervisord.process_groups.get(change.name) is not change.group:
+                update.previous = {}
+                self._abort(f"another command has added or removed {change.name}. {_AGAIN}")
+                return
+        orders = {change.order for change in batch if change.order and change.alive}
+        for change in sorted(batch, key=lambda each: each.order):
+            if not change.order or change.order >= max(orders, default=()):
+                update.interrupted.update(change.stop_next())
+            # An application that stops earlier also starts later.
+            is_early = any(other[:1] < change.order[:1] for other in orders)
+            if not (change.alive or is_early or update.problem):
+                batch.remove(change)
+                self._load(change)
+        if batch and time.monotonic() > update.deadline_s:
+            self._abort(
+                f"timed out waiting for the group {batch[0].name} to stop. Hint: check "
+                "'supervisorctl status' on that host"
             )
-        return False
 
-    def _stop(self, process: Any) -> str | None:
-        """Stop a process or cancel its restart. Return Supervisor's error message, if any."""
-        hooks = hooks_of(process)
-        with hooks.causes.attributed_to(BY_UPDATE) if hooks else contextlib.nullcontext():
-            if hooks is not None:
-                self._runs.cancel_restart(hooks)
-            return process.stop() if process.state in RUNNING_STATES else None
-
-    def _add(self, step: _Step) -> None:
-        run = self._run
-        run.deadline_s = None
-        if step.new is not None and self._is_leaving():
-            run.problem = _LEAVING
-            return
+    def _load(self, change: GroupChange) -> None:
+        interrupted = {hooks.namespec for hooks in self._update.interrupted}
         try:
-            if step.new is not None:
-                self._supervisord.add_process_group(step.new)
-        except (OSError, ValueError) as error:  # a log file or a FastCGI socket cannot be opened
-            run.problem = (
-                f"cannot add the group {step.name} ({error}). Hint: fix the cause and run the "
-                "update again"
-            )
+            # An old migration typically fails on a newer schema, and would block the old release.
+            loaded = change.load(interrupted, repeats_jobs=self._state != "reverted")
+        except (OSError, ValueError) as error:
+            hint = "fix the cause and run the update again"
+            self._abort(f"cannot add the group {change.name} ({error}). Hint: {hint}")
             return
-        run.done.append(run.steps.popleft())
-        self._guard.log("info", f"the update has {step.change} the group {step.name}")
+        self._update.trial.add(loaded)
+        self._report_stages()
+        self._guard.log("info", f"the update has {change.kind} the group {change.name}")
         self._soon()
+
+    def _abort(self, problem: str) -> None:
+        self._update.problem = problem
+        self._update.batches = []
+        self._update.is_on_trial = False
+        self._report_stages()
+        self._guard.log("warn", f"the update has failed: {problem}")
+
+
+def _names(lists: Iterable[Iterable[ProcessHooks]]) -> list[str]:
+    return sorted(hooks.namespec for each in lists for hooks in each)
 
 
 def _canonical(value: Any) -> Any:
@@ -299,66 +437,3 @@ def _canonical(value: Any) -> Any:
     return [
         (key, _canonical(each)) for key, each in sorted(vars(value).items()) if key != "options"
     ]
-
-
-def _failure(process: Any) -> str:
-    if process.state == ProcessStates.FATAL:
-        return f"is FATAL ({spawn_error_of(process)})"
-    hooks = hooks_of(process)
-    if process.state == ProcessStates.EXITED and hooks is not None and not hooks.reported.expected:
-        return f"exited with status {process.exitstatus}"
-    return ""
-
-
-class _Condition(NamedTuple):
-    """What one process adds to the fields of a `GroupHealthBody`. At most one field is set."""
-
-    healthy_s: float | None = None
-    starting: str = ""
-    failed: str = ""
-
-
-def _condition(hooks: ProcessHooks, tracker: RunTracker, now_s: float) -> _Condition:
-    name = hooks.namespec
-    health = hooks.health
-    run = tracker.run(name)
-    checked = run.health if run is not None else HealthState.NONE
-    is_alive = hooks.process.state in RUNNING_STATES or hooks.reported.again
-    if run is not None and checked in (HealthState.LATE, HealthState.UNHEALTHY):
-        return _Condition(failed=f"{name} is {checked.name} ({run.health_reason})")
-    if not health.has_recovered(now_s):
-        if is_alive:
-            return _Condition(starting=f"{name} to recover (it {health.last_failure})")
-        return _Condition(failed=f"{name} {health.last_failure} and is not running")
-    if checked is HealthState.WAITING:
-        return _Condition(starting=f"{name} to become ready")
-    if checked is HealthState.READY:
-        return _Condition(tracker.health.age_s(name))
-    if health.healthy_since_s is not None:
-        return _Condition(now_s - health.healthy_since_s)
-    return _Condition(starting=name if is_alive else "")
-
-
-def _group_health(group: Any, tracker: RunTracker) -> dict[str, Any] | None:
-    """Return a group's uptime, crashes and starting or failed processes, as a `GroupHealthBody`.
-
-    Return None if no process of the group runs or has failed.
-    """
-    now_s = monotonic_ns() / 1e9
-    members = [hooks for each in group.processes.values() if (hooks := hooks_of(each)) is not None]
-    conditions = [_condition(hooks, tracker, now_s) for hooks in members]
-    healthy_s = [each.healthy_s for each in conditions if each.healthy_s is not None]
-    starting = [each.starting for each in conditions if each.starting]
-    failed = [each.failed for each in conditions if each.failed]
-    crashed = [hooks for hooks in members if hooks.health.crashes]
-    if not (healthy_s or starting or failed or crashed):
-        return None
-    last_crash = f"{crashed[-1].namespec} {crashed[-1].health.last_failure}" if crashed else ""
-    return {
-        "name": group.config.name,
-        "healthy_s": round(min(healthy_s, default=-1.0), 1),
-        "starting": starting,
-        "failed": failed,
-        "crashes": sum(hooks.health.crashes for hooks in crashed),
-        "last_crash": last_crash,
-    }

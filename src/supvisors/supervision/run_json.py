@@ -26,7 +26,7 @@ T = TypeVar("T", Run, RunCommand, ExecutionId, GroupRule, Instruction, Instructi
 
 #: Leaves room for higher numbers within the 63 bits that agents accept.
 _NUMBER_MAX: Final = 2**63 - 2**32
-_TYPES: Final = {"str": str, "int": int, "bool": bool}
+_TYPES: Final = {"str": str, "int": int, "bool": bool, "tuple[int, ...]": tuple}
 _RUN_FIELDS: Final = tuple(field.name for field in fields(Run))
 
 
@@ -37,6 +37,7 @@ def report_to_json(report: ProgramReport) -> dict[str, Any]:
         "namespec": report.namespec,
         "highest_run_id": report.highest_run_id,
         "run": run and {name: getattr(run, name) for name in _RUN_FIELDS},
+        "update": report.update,
     }
 
 
@@ -118,6 +119,8 @@ def _build(kind: type[T], content: dict[str, Any], **values: Any) -> T:
         if field.name in values or field.name not in content:
             continue
         value = content[field.name]
+        if isinstance(value, list) and all(type(each) is int for each in value):
+            value = tuple(value)
         is_in_range = not isinstance(value, int) or 0 <= value <= _NUMBER_MAX
         if type(value) is not _TYPES[str(field.type)] or not is_in_range:
             raise ValueError(f"'{field.name}' has an invalid value")

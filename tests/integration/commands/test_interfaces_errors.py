@@ -56,7 +56,7 @@ NAMES: Final = [
     Call("start_process", ("CONFIG", NOBODY, "", True), f"start {NOBODY}"),
     Call("stop_process", (NOBODY, True), f"stop {NOBODY}"),
     Call("restart_process", ("CONFIG", "no:*", "", True), "restart no:*"),
-    Call("restart_programs", ("no:*", "", "", "", 1, True), "restart no --rolling 1"),
+    Call("restart_programs", ("no:*", "", "", "", 1, True, 0), "restart no --rolling 1"),
     Call("enable", (NOBODY,), f"enable {NOBODY}"),
     Call("disable", (NOBODY,), f"disable {NOBODY}"),
     Call("drain", ("nobody", True), "drain nobody"),
@@ -73,7 +73,7 @@ REFUSED: Final = [
     (Call("start_process", ("CONFIG", HEAVY, "", True), f"start {HEAVY}"), "has reserved 10 %"),
     # nothing to do
     (
-        Call("restart_programs", (IDLE, "", "", "", 1, True), f"restart {IDLE} --rolling 1"),
+        Call("restart_programs", (IDLE, "", "", "", 1, True, 0), f"restart {IDLE} --rolling 1"),
         "is not running on any host",
     ),
     (Call("conciliate", ("STOP",), "conciliate STOP"), "there is no conflict to resolve"),
@@ -130,7 +130,7 @@ ASKS: Final = [
     Call("restart_application", ("CONFIG", "app", True), "restart app"),
     Call("start_process", ("CONFIG", "app:base", "", True), "start app:base"),
     Call("restart_process", ("CONFIG", IDLE, "", True), f"restart {IDLE}"),
-    Call("restart_programs", (IDLE, "", "", "", 1, True), f"restart {IDLE} --rolling 1"),
+    Call("restart_programs", (IDLE, "", "", "", 1, True, 0), f"restart {IDLE} --rolling 1"),
     Call("drain", ("gamma", True), "drain gamma"),
     Call("restart", (), "cluster restart --yes"),
     Call("shutdown", (), "cluster shutdown --yes"),

@@ -114,7 +114,7 @@ def copies_restart(hosts: LiveCluster, name: str) -> None:
     after = [pid_of(hosts, name, host) for host in hosts.names]
     assert not {*before} & {*after}
     begin = now()
-    assert rpc.restart_programs(name, "", "", "", 1, True)["changed"]
+    assert rpc.restart_programs(name, "", "", "", 1, True, 0)["changed"]
     wait_changes(hosts, master, begin, [(name, host, "RUNNING") for host in hosts.names])
     ends = [
         (host, state)

@@ -113,7 +113,7 @@ def restarted(hosts: LiveCluster) -> None:
     assert (
         hosts.by_name["gamma"]
         .rpc()
-        .supvisors.restart_programs("shop:*", "", "", "", 2, True)["changed"]
+        .supvisors.restart_programs("shop:*", "", "", "", 2, True, 0)["changed"]
     )
     after = shop(hosts)
     assert {n: where for n, (where, _) in before.items()} == {
@@ -128,7 +128,7 @@ def restarted_until_one_fails(hosts: LiveCluster) -> None:
     before = shop(hosts)
     begin = now()
     with pytest.raises(Fault, match=r"ABNORMAL_TERMINATION.*shop:mailer: it does not start on"):
-        hosts.by_name["gamma"].rpc().supvisors.restart_programs("shop:*", "", "", "", 1, True)
+        hosts.by_name["gamma"].rpc().supvisors.restart_programs("shop:*", "", "", "", 1, True, 0)
     after = shop(hosts)
     assert all(after[name] != before[name] for name in SHOP[:2])
     assert "mailer" not in after

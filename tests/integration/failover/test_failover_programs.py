@@ -98,7 +98,7 @@ def test_supervisorctl_stops_a_failing_program_between_two_attempts(host: LiveHo
 def test_supervisorctl_stops_a_program_that_the_master_is_restarting(host: LiveHost) -> None:
     start(host, "trap '' TERM; echo $$ >> lines; exec sleep 120", "stopwaitsecs = 600")
     host.wait_state("shop", "RUNNING")
-    host.rpc().supvisors.restart_programs("shop", "", "", "", 1, False)
+    host.rpc().supvisors.restart_programs("shop", "", "", "", 1, False, 0)
     host.wait_state("shop", "STOPPING")
     assert len(host.rpc().supervisor.stopProcessGroup("shop", False)) == 1
     os.kill(lines(host)[0], signal.SIGKILL)

@@ -49,7 +49,7 @@ def test_rolling_restart_continues_after_master_loses_power(scenario: Scenario) 
         scenario.wait_running(namespec)
     scenario.hold(second)
     result = scenario.background.submit(
-        scenario.supvisors("gamma").restart_programs, "shop:*", "", "", "", 1, True
+        scenario.supvisors("gamma").restart_programs, "shop:*", "", "", "", 1, True, 0
     )
     scenario.wait_recorded("stopping", second)
     scenario.wait_recorded("started", first, 2)

@@ -36,7 +36,7 @@ class Operation:
 
 OPERATIONS: Final = {
     "start": Operation("start shop", (DB, WEB), are_running=False),
-    "rolling restart": Operation("restart shop:db --rolling 1", (REPLICAS,)),
+    "rolling restart": Operation("restart shop:db --rolling 1 --healthy-time 0", (REPLICAS,)),
     "drain": Operation("drain beta", (DB, replace(DB, namespec="mail:queue"))),
     "update": Operation("cluster update beta gamma --healthy-time 0 --yes", (REPLICAS,)),
 }
@@ -238,7 +238,7 @@ def test_rolling_restart_stays_ended_when_the_late_process_is_stopped(scenario: 
     assert run(scenario, f"stop shop:db --address {late}").returncode == 0
 
     scenario.assert_never(lambda: progress(scenario, operation) != (1, 2), "the other copy runs")
-    wait_output(scenario, "why shop:db", "the rolling restart could not start shop:db")
+    wait_output(scenario, "why shop:db", "shop:db failed in the rolling restart")
 
 
 @pytest.mark.long("live-long")

@@ -129,7 +129,9 @@ def reread_changes_nothing(hosts: LiveCluster) -> None:
     done = run("cluster", "update", "--dry-run", "-c", hosts.by_name["alpha"].conf)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout == (
-        "alpha, beta:\n  changed: shop\n  added: mail\ngamma:\n  removed: shop\n  added: mail\n"
+        "alpha:\n  changed: shop\n  added: mail\n  new: mail:mail\n"
+        "beta:\n  changed: shop\n  added: mail\n  restarts: shop:web\n  new: mail:mail\n"
+        "gamma:\n  removed: shop\n  added: mail\n  new: mail:mail\n"
     )
     assert [host.states().keys() for host in hosts.by_name.values()] == [s.keys() for s in before]
 
@@ -166,19 +168,16 @@ def the_hosts_are_updated_in_turn(hosts: LiveCluster) -> None:
     since = now()
     plain = pid_of(hosts, "ntp", "beta")
     output = run_command(hosts, fleet.update, yes=True)
-    assert output.endswith("alpha: updated\nbeta: updated\ngamma: updated\nstatus 0\n"), output
+    assert output.endswith("beta: updated\nalpha: updated\ngamma: updated\nstatus 0\n"), output
     wait_copies(hosts, "mail:mail", hosts.names)
     received = changes(hosts, "alpha", since)
     steps = [
-        ("shop:cache", "alpha", "STOPPING"),
-        ("shop:cache", "alpha", "RUNNING"),
         ("shop:web", "beta", "STOPPING"),
         ("shop:web", "beta", "RUNNING"),
         ("mail:mail", "gamma", "STARTING"),
     ]
     assert [change for change in received if change in steps] == steps
-    assert [change for change in received if change[0] == "shop:db"] == []
-    assert ("shop:copy", "beta", "RUNNING") in received
+    assert {change[0] for change in received} == {"shop:web", "mail:mail"}
     assert pid_of(hosts, "ntp", "beta") == plain
     assert "shop:web" not in hosts.by_name["gamma"].states()
     assert (
@@ -213,8 +212,8 @@ def the_agent_is_not_updated(hosts: LiveCluster) -> None:
 
 def a_failing_program_stops_the_update(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
-    output = run_command(hosts, fleet.update, yes=True)
-    assert "alpha: failed: bad:bad is FATAL" in output
+    output = run_command(hosts, fleet.update, yes=True, no_revert=True)
+    assert "alpha: failed: bad:bad failed to start" in output
     assert "was not started on beta, gamma" in output
     assert "bad:bad" not in hosts.by_name["beta"].states()
     retry = run_command(hosts, fleet.update, yes=True)
@@ -227,7 +226,12 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + f"[program:bad]\n{crashing}")
     for _attempt in range(2):
         output = run_command(
-            hosts, fleet.update, only=["alpha", "beta"], yes=True, healthy_time_s=100
+            hosts,
+            fleet.update,
+            only=["alpha", "beta"],
+            yes=True,
+            healthy_time_s=100,
+            no_revert=True,
         )
         assert "alpha: failed: bad:bad " in output
         assert "was not started on beta" in output
@@ -239,7 +243,7 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: LiveCluster) -> None:
     assert_mentions(check.stdout, "bad:bad", "crash loop on alpha", "exit code 1")
     hosts.by_name["alpha"].stop_restarting_group("bad")
     wait_for(lambda: not has_crash_loop_warning(hosts, "alpha"), hosts.logs, every_s=EVERY_S)
-    assert "and is not running" in run_command(hosts, fleet.update, yes=True)
+    assert "beta: reverted" in run_command(hosts, fleet.update, yes=True)
 
 
 def has_crash_loop_warning(hosts: LiveCluster, name: str) -> bool:

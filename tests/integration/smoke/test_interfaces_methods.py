@@ -231,7 +231,11 @@ CONTROLS: Final = [
         renews=True,
     ),
     Case(
-        Call("restart_programs", ("other:*", "", "", "", 1, True), "restart other --rolling 1"),
+        Call(
+            "restart_programs",
+            ("other:*", "", "", "", 1, True, 0),
+            "restart other --rolling 1 --healthy-time 0",
+        ),
         started,
         runs("alpha"),
         renews=True,

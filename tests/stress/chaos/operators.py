@@ -141,7 +141,7 @@ def _invoke(rpc: Any, planned: PlannedCommand) -> None:
         case RpcAction.APPLY_RULES:
             method()
         case RpcAction.ROLLING_RESTART:
-            rpc.supvisors.restart_programs(planned.target, "", "", "", planned.at_a_time)
+            rpc.supvisors.restart_programs(planned.target, "", "", "", planned.at_a_time, True, 0)
         case (
             RpcAction.START_PROCESS
             | RpcAction.RESTART_PROCESS

@@ -70,6 +70,8 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "at_a_time": (1, 2),
     "count": (0, 1),
     "rolling": (0, 0, 1, 2),
+    "healthy_time": (0, 10),
+    "step": ("apply", "try", "revert"),
     "here": (False, False, True),
     "seconds": (60,),
     "wait": (True, False),

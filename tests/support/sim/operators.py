@@ -294,6 +294,7 @@ class Operators:
                 "",
                 command.at_a_time,
                 waits,
+                0,  # the checker has no model of the healthy time
             ),
             Action.ENABLE: ("enable", target),
             Action.DISABLE: ("disable", target),

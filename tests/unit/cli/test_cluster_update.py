@@ -22,15 +22,15 @@ from tests.support.cli.stub import Stub, refused, serving
 from tests.support.messages import assert_mentions
 
 Capture = pytest.CaptureFixture[str]
-READING = {"added": [], "changed": ["shop"], "removed": [], "notes": []}
+READING = {
+    "added": [], "changed": ["shop"], "removed": [], "restarts": [], "stops": [], "new": [],
+    "jobs": [], "failing": [], "active": False, "unfinished": False, "notes": [],
+}  # fmt: skip
 DONE = {
-    "done": ["shop"], "waiting": [], "problem": "", "starting": [], "failed": [], "down": [],
-    "groups": [],
+    "state": "unfinished", "done": ["shop"], "waiting": [], "stopping": [], "problem": "",
+    "reverted_for": "", "output": "", "starting": [], "jobs": [], "down": [], "healthy_s": 60.0,
 }  # fmt: skip
-HEALTHY = {
-    "name": "shop", "healthy_s": 60.0, "starting": [], "failed": [], "crashes": 0, "last_crash": ""
-}  # fmt: skip
-CRASHED = {**HEALTHY, "crashes": 1, "last_crash": "shop:web crashed after 12.0 s"}
+CRASHED = {"problem": "shop:web crashed after 12.0 s"}
 
 
 @pytest.fixture(autouse=True)
@@ -45,12 +45,15 @@ def cluster_stub(names: list[str], **answers: Any) -> Stub:
         "get_all_addresses_info": [{"address_name": n, "statename": "RUNNING"} for n in names],
         "reread_configuration": lambda name: {**READING, "digest": name},
         "get_update": lambda name: {**DONE, "digest": name},
+        "update_groups": lambda name, *_: {**DONE, "digest": name},
+        "get_summary": {"application_health": {"shop": "Healthy"}},
+        "why": {"slots": [{"state": "starting", "replica": "", "why": "it is starting"}]},
     }
     return Stub(**{**usual, **answers})
 
 
-def begun(stub: Stub) -> list[str]:
-    return [call[1] for call in stub.asked if call[0] == "update_groups"]
+def begun(stub: Stub, step: str = "try") -> list[str]:
+    return [call[1] for call in stub.asked if call[0] == "update_groups" and call[3] == step]
 
 
 def test_hosts_with_the_same_result_are_grouped_in_the_output(
@@ -93,13 +96,13 @@ def test_a_failure_stops_the_update_after_the_current_batch(
     tmp_path: Path, capsys: Capture
 ) -> None:
     def look(name: str) -> object:
-        return {**DONE, "digest": name, "failed": ["shop:web is FATAL"] if name == "c" else []}
+        return {**DONE, "digest": name, "problem": "shop:web is FATAL" if name == "c" else ""}
 
     stub = cluster_stub(list("abcdef"), get_update=look)
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="on c, and was not"):
         update(rolling=2, yes=True, as_json=True, conf=conf)
     report = json.loads(capsys.readouterr().out)
-    assert (report["updated"], report["left"]) == (["a", "b", "d"], ["e", "f"])
+    assert (report["updated"], report["left"]) == (["a", "b"], ["e", "f"])
     assert report["failed"] == {"c": "shop:web is FATAL"}
     assert [sorted(begun(stub)[:2]), sorted(begun(stub)[2:])] == [["a", "b"], ["c", "d"]]
 
@@ -107,7 +110,7 @@ def test_a_failure_stops_the_update_after_the_current_batch(
 @pytest.mark.parametrize(
     ("answers", "words"),
     [
-        ({"get_plans": [{"application_name": "shop"}]}, "while waiting for shop;"),
+        ({"get_update": {**DONE, "digest": "a", "down": ["shop:web"]}}, "shop:web to start again"),
         ({"get_update": {**DONE, "digest": "a", "starting": ["shop:web"]}}, "waiting for shop:web"),
         ({"get_update": refused("FAILED", "a is SILENT")}, "waiting for a response (a is SILENT)"),
         ({"get_update": {**DONE, "digest": ""}}, "its supervisord was reloaded"),
@@ -154,9 +157,10 @@ def rollout(names: str, health: Callable[[str, list[str]], Any], updated: str = 
         reread_configuration=lambda name: {
             **READING,
             "changed": [] if name in updated else ["shop"],
+            "unfinished": name in updated,
             "digest": name,
         },
-        get_update=lambda name: {**DONE, "digest": name, "groups": [health(name, begun(stub))]},
+        get_update=lambda name: {**DONE, "digest": name, **health(name, begun(stub))},
     )
     return stub
 
@@ -169,7 +173,7 @@ def run_update(stub: Stub, tmp_path: Path, capsys: Capture, **options: Any) -> A
         except CommandError:
             status = 1
     result = json.loads(capsys.readouterr().out)
-    assert status == bool(result["failed"])
+    assert status == bool(result["failed"] or result["down"])
     return result
 
 
@@ -180,74 +184,77 @@ def test_next_batch_waits_until_updated_hosts_are_healthy_for_10_seconds_by_defa
 
     def health(name: str, begun: list[str]) -> Any:
         if name == "a" and begun and uptimes_s:
-            return {**HEALTHY, "healthy_s": uptimes_s.pop(0)}
+            return {"healthy_s": uptimes_s.pop(0)}
         assert "b" not in begun or not uptimes_s
-        return HEALTHY
+        return {}
 
     assert run_update(rollout("ab", health), tmp_path, capsys)["updated"] == ["a", "b"]
     assert not uptimes_s
 
 
 @pytest.mark.parametrize(
-    ("during", "updated", "left"), [("a", "", "bc"), ("b", "b", "c"), ("c", "bc", "")]
+    ("during", "updated", "left"), [("a", "", "bc"), ("b", "", "c"), ("c", "b", "")]
 )
 def test_a_crash_on_the_first_host_fails_the_update_during_any_step(
     during: str, updated: str, left: str, tmp_path: Path, capsys: Capture
 ) -> None:
-    stub = rollout(
-        "abc", lambda name, begun: CRASHED if name == "a" and during in begun else HEALTHY
-    )
+    stub = rollout("abc", lambda name, begun: CRASHED if name == "a" and during in begun else {})
     result = run_update(stub, tmp_path, capsys)
-    assert result["failed"] == {"a": CRASHED["last_crash"]}
+    assert result["failed"] == {"a": CRASHED["problem"]}
     assert (result["updated"], result["left"]) == (list(updated), list(left))
 
 
 @pytest.mark.parametrize("updated", ["b", "ab"], ids=["hosts left", "no host left"])
-@pytest.mark.parametrize(
-    "unhealthy", [{"failed": ["shop:web is not running"]}, {"starting": ["shop:web to recover"]}]
-)
+@pytest.mark.parametrize("unhealthy", [CRASHED, {"starting": ["shop:web to recover"]}])
 def test_a_retry_fails_while_an_updated_host_is_unhealthy(
     updated: str, unhealthy: dict[str, Any], tmp_path: Path, capsys: Capture
 ) -> None:
-    stub = rollout("ab", lambda name, _: CRASHED | unhealthy if name == "b" else HEALTHY, updated)
+    stub = rollout("ab", lambda name, _: unhealthy if name == "b" else {}, updated)
     result = run_update(stub, tmp_path, capsys, timeout_s=0, healthy_time_s=0)
     assert "shop:web" in result["failed"]["b"]
     assert begun(stub) == []
     assert not run_update(stub, tmp_path, capsys, without=["b"])["failed"]
 
 
-@pytest.mark.parametrize("health", [CRASHED, {**CRASHED, "name": "other", "failed": ["down"]}])
-def test_an_old_crash_or_an_unrelated_group_does_not_block_a_retry(
-    health: dict[str, Any], tmp_path: Path, capsys: Capture
+def test_init_jobs_and_broken_hosts_come_first_and_standbys_last() -> None:
+    running = {**READING, "active": True, "restarts": ["shop:web"]}
+    broken = {**running, "failing": ["shop:web"]}
+    readings: Any = {
+        "standby": READING,
+        "unaffected": {**READING, "active": True},
+        "a": running,
+        "b": running,
+        "broken": broken,
+        "broken too": broken,
+        "job": {**running, "jobs": ["shop:migrate"]},
+        "same": {**READING, "changed": []},
+    }
+    expected = [["job"], ["broken", "broken too"], ["a"], ["b"], ["unaffected"], ["standby"]]
+    assert rolling_update.batches(readings, 1) == expected
+
+
+@pytest.mark.parametrize(
+    ("report", "reverted"),
+    [({}, ["a"]), ({"jobs": ["shop:migrate"]}, []), ({"waiting": ["shop"]}, [])],
+)
+def test_a_timeout_interrupts_neither_an_init_job_nor_a_stop(
+    report: dict[str, Any], reverted: list[str], tmp_path: Path, capsys: Capture
 ) -> None:
-    stub = rollout("ab", lambda name, _: health if name == "a" else HEALTHY, updated="a")
-    assert run_update(stub, tmp_path, capsys)["updated"] == ["b"]
+    stub = rollout("a", lambda *_: {"starting": ["shop:web"], **report})
+    assert run_update(stub, tmp_path, capsys, timeout_s=0, healthy_time_s=0)["failed"]
+    assert begun(stub, "revert") == reverted
 
 
-def test_a_retry_updates_the_unhealthy_host_first_and_alone(
-    tmp_path: Path, capsys: Capture
+@pytest.mark.parametrize(("before", "reverted"), [("Healthy", ["a"]), ("Down", [])])
+def test_an_application_that_is_down_fails_the_update_but_a_repair_is_kept(
+    before: str, reverted: list[str], tmp_path: Path, capsys: Capture
 ) -> None:
-    broken = {**HEALTHY, "failed": ["shop:web is not running"]}
-    stub = rollout("abc", lambda name, _: broken if name == "c" else HEALTHY)
-    assert list(run_update(stub, tmp_path, capsys, rolling=2)["failed"]) == ["c"]
-    assert begun(stub) == ["c"]
-
-
-def test_a_retry_checks_an_updated_group_that_the_remaining_hosts_do_not_have(
-    tmp_path: Path, capsys: Capture
-) -> None:
-    broken = {**HEALTHY, "failed": ["shop:web is not running"]}
-    stub = cluster_stub(
-        ["a", "b"],
-        reread_configuration=lambda name: {
-            **READING,
-            "changed": ["mail"] if name == "b" else [],
-            "digest": name,
-        },
-        get_update=lambda name: {**DONE, "digest": name, "groups": [broken] * (name == "a")},
+    stub: Stub = cluster_stub(
+        ["a"],
+        get_summary=lambda: {"application_health": {"shop": "Down" if begun(stub) else before}},
     )
-    assert list(run_update(stub, tmp_path, capsys)["failed"]) == ["a"]
-    assert begun(stub) == []
+    assert run_update(stub, tmp_path, capsys, timeout_s=0)["down"] == ["shop"]
+    assert begun(stub, "revert") == reverted
 
 
 def test_update_shows_what_each_host_is_waiting_for(

@@ -16,6 +16,7 @@ from typing import Any, Final
 from supvisors.agent.handlers import lookup
 from supvisors.agent.handlers.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.api.roles import Role
+from supvisors.api.table import HEALTHY_TIME_MAX_S
 from supvisors.core import rejections
 from supvisors.core.protocol.inputs import DirectCommand, MasterRequest
 from supvisors.core.protocol.messages import Request, RequestAction
@@ -138,7 +139,12 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred[bo
 
 
 def restart_in_batches(
-    context: CommandContext, named: str, strategy: str | int, at_a_time: int, wait: bool
+    context: CommandContext,
+    named: str,
+    strategy: str | int,
+    at_a_time: int,
+    wait: bool,
+    healthy_s: int,
 ) -> Deferred[bool]:
     """Request a rolling restart. With a starting strategy, each process is placed again."""
     targets = _restartable(context, named)
@@ -147,6 +153,9 @@ def restart_in_batches(
             "BAD_ARGUMENTS",
             f"cannot restart {at_a_time} processes at a time: the number must be 1 or more",
         )
+    if not 0 <= healthy_s <= HEALTHY_TIME_MAX_S:
+        text = f"invalid healthy time {healthy_s}: it must be from 0 to {HEALTHY_TIME_MAX_S} s"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
     if (chosen := _starting_strategy_name(strategy)) == StartingStrategy.LOCAL:
         text = "'rolling' cannot be combined with the strategy LOCAL. Hint: use 'supvisors move'"
         raise CommandRejectedError("INCORRECT_PARAMETERS", text)
@@ -157,7 +166,14 @@ def restart_in_batches(
             f"{named} is not running on any host. Hint: start it with 'supvisors start {named}'",
         )
     _check_start(context)
-    return _request("rolling_restart", wait, names=running, at_a_time=at_a_time, strategy=chosen)
+    return _request(
+        "rolling_restart",
+        wait,
+        names=running,
+        at_a_time=at_a_time,
+        strategy=chosen,
+        healthy_s=healthy_s,
+    )
 
 
 # --- the copy on one host ------------------------------------------------------------------

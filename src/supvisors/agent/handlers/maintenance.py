@@ -13,6 +13,7 @@ from supvisors.agent.handlers.remote import query_host
 from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
 
 _DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
+_STEPS: Final = ("announce", "apply", "try", "revert", "finish")
 
 
 def reread_configuration(context: CommandContext, name: str) -> Deferred[RereadBody]:
@@ -20,15 +21,20 @@ def reread_configuration(context: CommandContext, name: str) -> Deferred[RereadB
     return query_host(context, name, "reread", RereadBody)
 
 
-def update_groups(context: CommandContext, name: str, digest: str) -> Deferred[UpdateBody]:
-    """Start to apply the changes that `reread_configuration` reported as `digest`."""
+def update_groups(
+    context: CommandContext, name: str, digest: str, step: str
+) -> Deferred[UpdateBody]:
+    """Perform a step with the changes that `reread_configuration` reported as `digest`."""
+    if step not in _STEPS:
+        text = f"unknown step '{step[:80]}'. Hint: use one of {', '.join(_STEPS)}"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
     if not _DIGEST.fullmatch(digest):
         text = (
             f"'{digest[:80]}' is not a valid digest. Hint: pass the digest that "
             "reread_configuration returned"
         )
         raise CommandRejectedError("BAD_ARGUMENTS", text)
-    return query_host(context, name, "update", UpdateBody, digest)
+    return query_host(context, name, "update", UpdateBody, f"{digest} {step}")
 
 
 def get_update(context: CommandContext, name: str) -> Deferred[UpdateBody]:

@@ -67,10 +67,13 @@ def restart_programs(
     extra_args: str,
     rolling: int,
     wait: bool,
+    healthy_s: int,
 ) -> Verified:
     """Stop processes or an application, and then start them."""
     outcome = Outcome(name, lookup.namespecs(context.view, name), address, wait)
-    request = partial(_restart_request, context, name, strategy, address, extra_args, rolling, wait)
+    request = partial(
+        _restart_request, context, name, strategy, address, extra_args, rolling, wait, healthy_s
+    )
     return Verified(request, None, outcome.of_restart)
 
 
@@ -197,13 +200,14 @@ def _restart_request(
     extra_args: str,
     rolling: int,
     wait: bool,
+    healthy_s: int,
 ) -> Deferred[bool]:
     _check_exclusive(
         address=address != "", strategy=strategy != "", rolling=rolling != 0, args=extra_args != ""
     )
     if rolling:
         named = lookup.as_namespec(name)
-        return control.restart_in_batches(context, named, strategy, rolling, wait)
+        return control.restart_in_batches(context, named, strategy, rolling, wait, healthy_s)
     if address:
         named = _processes(context, name, "address")
         return control.restart_on_host(context, named, address, extra_args, wait)

@@ -72,7 +72,14 @@ def plan_restart(
 ) -> Computation[DryRunBody]:
     """Predict the effect of `restart_programs`."""
     command = partial(
-        programs.restart_programs, context, name, strategy, address, extra_args, rolling
+        programs.restart_programs,
+        context,
+        name,
+        strategy,
+        address,
+        extra_args,
+        rolling,
+        healthy_s=0,
     )
     return _preview(context, command)
 

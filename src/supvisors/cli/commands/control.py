@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from supvisors.api.results import ControlBody, PlanBody
+from supvisors.api.table import HEALTHY_TIME_S
 from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import print_error
 from supvisors.cli.remote.invoke import print_result, requested, with_progress
@@ -72,7 +73,17 @@ RollingOption = Annotated[
         metavar="K",
         min=1,
         show_default=False,
-        help="Restart the running processes K at a time, and abort if one fails to start.",
+        help="Restart the running processes K at a time, and abort if one fails.",
+    ),
+]
+HealthyTimeOption = Annotated[
+    int,
+    typer.Option(
+        "--healthy-time",
+        metavar="SECONDS",
+        min=0,
+        help="How long the new processes must run without a failure before a rolling update or "
+        "restart continues.",
     ),
 ]
 
@@ -190,6 +201,7 @@ def restart(
     extra_args: ArgsOption = "",
     address: AddressOption = None,
     rolling: RollingOption = None,
+    healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
     no_wait: NoWaitOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
@@ -211,6 +223,7 @@ def restart(
         address=address or "",
         args=extra_args,
         rolling=rolling or 0,
+        healthy_time=healthy_time_s,
         wait=not no_wait,
     )
     with naming_options(address=address, args=extra_args, rolling=rolling, strategy=strategy):

@@ -8,19 +8,23 @@ from __future__ import annotations
 
 import json
 import shlex
+import sys
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import asdict
 from typing import Annotated, Final, TypeVar
 
 import typer
 
 from supvisors.api.results import CheckBody, RereadBody, VersionsBody
+from supvisors.api.table import HEALTHY_TIME_S
+from supvisors.cli.commands.control import HealthyTimeOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.remote.rolling_update import has_changes, update_in_batches
+from supvisors.cli.remote.rolling_update import Outcome, Rollout, has_changes, wait_for_stops
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
@@ -40,7 +44,7 @@ WithoutOption = Annotated[
     typer.Option("--without", metavar="HOST", help="Skip the named host. Can be repeated."),
 ]
 _T = TypeVar("_T")
-_KINDS: Final = ("removed", "changed", "added")
+_KINDS: Final = ("removed", "changed", "added", "stops", "restarts", "new")
 _TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")
 
 
@@ -59,79 +63,80 @@ def update(
             help="How long to wait for each host to update. --healthy-time is added to this limit.",
         ),
     ] = 300,
-    healthy_time_s: Annotated[
-        int,
-        typer.Option(
-            "--healthy-time",
-            metavar="SECONDS",
-            min=0,
-            help="How long the updated programs must run without a failure before the update "
-            "continues.",
-        ),
-    ] = 10,
+    healthy_time_s: HealthyTimeOption = HEALTHY_TIME_S,
+    no_revert: Annotated[
+        bool, typer.Option("--no-revert", help="Keep the new definitions if they fail.")
+    ] = False,
     dry_run: DryRunOption = False,
     yes: YesOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Run 'supervisorctl update' on each host in turn.
+    """Load changed configuration files on each host in turn, and revert them if they fail.
 
-    Each supervisord rereads its configuration. The command shows the added, changed and removed
-    groups, and asks for confirmation. It changes nothing if a host does not respond or has an
-    invalid configuration.
+    Each supervisord rereads its configuration. The command shows which processes will restart, and
+    asks for confirmation. Unchanged programs keep running. Nothing changes if a host does not
+    respond or has an invalid configuration.
 
-    A host is finished when its updated programs have run for --healthy-time without a failure. All
-    updated hosts are checked again before each step and at the end, and the first failure stops the
-    update. If you repeat the command, it continues with the remaining hosts only when the updated
-    ones are healthy.
+    The hosts that run a changed program are updated first, and the standbys last. If a changed
+    program fails within --healthy-time, or later during the command, the updated hosts return to
+    their previous definitions. Your files, code and data are never changed. Repeat the command to
+    complete an update that was interrupted.
     """
     agent = server.connect(conf)
-    responses = all_hosts.call_all_hosts(
-        agent, AgentClient.reread_configuration, only or (), without or ()
-    )
+    responses = _reread(agent, only or (), without or (), 0 if dry_run else timeout_s)
     if dry_run:
         return _show(responses, as_json, _print_pending_changes)
-    pending = [name for name, reading in responses.results.items() if has_changes(reading)]
-    outcomes: dict[str, str] = {}
+    readings = responses.results
+    outcome = Outcome(left=[name for name in readings if has_changes(readings[name])])
     if not as_json:
         _show(responses, as_json, _print_pending_changes)
+
+    def log(line: str) -> None:
+        if not as_json:
+            with suppress_broken_pipe():
+                print(printable(line), flush=True)
+
     try:
         if responses.problems:
             raise CommandError(
                 f"nothing was updated due to errors on {all_hosts.names(list(responses.problems))}",
                 f"fix them, or skip a host with --without {next(iter(responses.problems))}",
             )
-        if pending and not yes:
+        if outcome.left and not yes:
             if as_json:
                 raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
-            ask_user(
-                f"Removed and changed groups will be stopped on {_host_count_text(len(pending))}."
-            )
+            ask_user(f"These changes will be applied on {_host_count_text(len(outcome.left))}.")
         with waiting_for("the hosts to update") as show:
-            for name, failure in update_in_batches(
-                agent,
-                responses.results,
-                at_a_time=rolling,
-                timeout_s=timeout_s,
-                healthy_time_s=healthy_time_s,
-                show=show,
-            ):
-                outcomes[name] = failure
-                if not as_json:
-                    with suppress_broken_pipe():
-                        print(
-                            printable(f"{name}: {f'failed: {failure}' if failure else 'updated'}")
-                        )
+            rollout = Rollout(agent, readings, outcome, timeout_s, show, log)
+            rollout.run(at_a_time=rolling, healthy_time_s=healthy_time_s, reverts=not no_revert)
     finally:
-        left = [name for name in pending if name not in outcomes]
-        failed = {name: failure for name, failure in outcomes.items() if failure}
         if as_json:
-            updated = [name for name in outcomes if name not in failed]
-            _print_json({**responses.as_json(), "updated": updated, "failed": failed, "left": left})
-    if failed:
-        raise _update_error(list(failed), left)
-    _suggest_spreading(agent, [] if as_json else list(responses.results.values()))
+            _print_json({**responses.as_json(), **asdict(outcome)})
+    if outcome.failed or outcome.down:
+        raise _update_error(outcome)
+    _suggest_spreading(agent, [] if as_json else list(readings.values()))
     return SUCCESS
+
+
+def _reread(
+    agent: AgentClient, only: Sequence[str], without: Sequence[str], timeout_s: int
+) -> HostResponses[RereadBody]:
+    """Return the changes of all hosts. What has interrupted an earlier update is no obstacle."""
+    responses = all_hosts.call_all_hosts(agent, AgentClient.reread_configuration, only, without)
+    if not responses.problems:
+        return responses
+    hosts = agent.get_all_addresses_info()
+    silent = {each["address_name"] for each in hosts if each["statename"] == "SILENT"}
+    with waiting_for("the stops of an earlier update"):
+        has_waited = wait_for_stops(agent, responses.problems.keys() - silent, timeout_s)
+    if has_waited:
+        return _reread(agent, only, without, 0)
+    if any(each["unfinished"] for each in responses.results.values()):
+        # Such a host loads its files when it boots, or else it warns about the unfinished update.
+        for name in sorted(silent.intersection(responses.problems).difference(only)):
+            print(printable(f"skipping {name}: {responses.problems.pop(name)}"), file=sys.stderr)
+    return responses
 
 
 def _suggest_spreading(agent: AgentClient, readings: list[RereadBody]) -> None:
@@ -145,11 +150,21 @@ def _suggest_spreading(agent: AgentClient, readings: list[RereadBody]) -> None:
                 print(printable(f"to spread {group} over the hosts, run: supvisors {command}"))
 
 
-def _update_error(failed: list[str], left: list[str]) -> CommandError:
-    rest = f", and was not started on {all_hosts.names(left)}" if left else ""
-    problem = f"the update failed on {all_hosts.names(failed)}{rest}"
-    fix = "fix or revert the change and run 'supvisors cluster update' again"
-    return CommandError(problem, f"{fix}, or skip a host with --without {failed[0]}")
+def _update_error(outcome: Outcome) -> CommandError:
+    facts = [f"the update failed on {all_hosts.names(list(outcome.failed))}"]
+    fix = "fix the cause or restore the files, and run 'supvisors cluster update' again"
+    if not outcome.failed:
+        facts = [f"the update left {', '.join(outcome.down)} down"]
+        fix = f"run 'supvisors why {outcome.down[0]}'"
+    if outcome.reverted:
+        facts.append(f"was reverted on {all_hosts.names(outcome.reverted)}")
+        fix = (
+            "your files, code and data were not changed, so a restart of supervisord would load "
+            "the failed release. Restore the files, or correct them and repeat the update"
+        )
+    if outcome.left:
+        facts.append(f"was not started on {all_hosts.names(outcome.left)}")
+    return CommandError(", and ".join(facts), fix)
 
 
 def versions(

@@ -1,13 +1,15 @@
-"""Updates hosts in batches, and stops at the first failure.
+"""Updates hosts in batches, and reverts all of them if the release fails on one.
 
-A batch starts only when all earlier hosts are updated and their programs are healthy. A host that
-is briefly unreachable is waited for, because its supervisord continues the update on its own.
+A batch starts only when all earlier hosts are updated and their programs are healthy. Each
+supervisord judges its own programs and keeps its previous definitions, so a repeated command can
+continue where an interrupted one has ended.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -19,284 +21,279 @@ from supvisors.client.errors import CommandError
 from supvisors.client.supervisord import AgentClient
 
 POLL_PERIOD_S: Final = 0.25
-#: A host is done after this long with nothing starting. This gives the master time to begin its
+#: A batch is done after this long with nothing starting. This gives the master time to begin its
 #: starts.
 QUIET_S: Final = 1.0
 #: How long a host may be unreachable. An agent that hangs is restarted well within this time.
 UNREACHABLE_TIMEOUT_S: Final = 60.0
-_REREAD_HINT: Final = "'supvisors cluster update --dry-run' shows the remaining changes"
-
-
-class _Report(UpdateBody):
-    #: The reason for each stopped process that the master cannot start again because of another
-    #: program. Such a process is in no plan.
-    blocked: dict[str, str]
+#: How long an application may be down after the last host. This exceeds the longest back-off.
+DOWN_TIMEOUT_S: Final = 35.0
+#: The values of `SlotBody.state` for a start that is under way, and for one that is prevented.
+_STARTING: Final = ("waiting_for_dependency", "startable", "starting")
+_PREVENTED: Final = ("blocked_by_failure", "unschedulable")
 
 
 @dataclass
-class _Host:
-    """A host whose update, or whose health, is polled.
+class Outcome:
+    """The result of a rollout so far, with the keys of `cluster update --json`.
 
     Attributes:
-        reading: the host's response to `reread_configuration`.
-        watched: the groups whose health matters: those of this rollout that the host has updated,
-            in this command or before it.
-        crashes: by group, the number of crashes at the previous poll.
-        request_error: the error message of `update_groups`, or '' if the call succeeded.
-        waits_for: what the host is still waiting for, or ''.
-        quiet_since_s: the `time.monotonic` at which `waits_for` became empty.
-        received_s: the `time.monotonic` of the host's last response.
+        failed: by host, why the update or its reversal has failed.
+        output: by host, the end of the output of the program that has failed.
+        left: the hosts whose update was not started.
+        down: the changed applications that are down after the last host.
     """
 
-    reading: RereadBody
-    watched: set[str]
-    crashes: dict[str, int] = field(default_factory=dict)
-    request_error: str = ""
-    waits_for: str = ""
-    quiet_since_s: float | None = None
-    received_s: float = field(default_factory=time.monotonic)
+    updated: list[str] = field(default_factory=list)
+    reverted: list[str] = field(default_factory=list)
+    failed: dict[str, str] = field(default_factory=dict)
+    output: dict[str, str] = field(default_factory=dict)
+    left: list[str] = field(default_factory=list)
+    down: list[str] = field(default_factory=list)
 
-    def outcome(
-        self, report: _Report | CommandError, busy: set[str] | None, healthy_time_s: float
-    ) -> str | None:
-        """Return why this host's update failed, '' if it is complete, or None to poll again.
 
-        Args:
-            report: the response to `get_update`, or its `CommandError`.
-            busy: the applications that are being started or stopped, or None if that is unknown.
-        """
-        if isinstance(report, CommandError):
-            return self._unreachable(report)
-        self.received_s = time.monotonic()
-        if report["digest"] != self.reading["digest"]:
-            lost = f"its supervisord was reloaded or updated by another command: {_REREAD_HINT}"
-            return self.request_error or lost
-        if report["problem"] or (report["failed"] and not report["waiting"]):
-            return report["problem"] or "; ".join(report["failed"])
-        planned = [name for name in report["done"] if busy is None or name in busy]
-        self.waits_for = ", ".join(report["waiting"] or report["starting"] or planned)
-        if self.waits_for:
-            self.quiet_since_s = None
-        elif self.quiet_since_s is None:
-            self.quiet_since_s = time.monotonic()
-        if report["waiting"]:
-            return None
-        failure, unproven = self._group_health(report, healthy_time_s)
-        self.waits_for = self.waits_for or unproven
-        if failure:
-            return failure
-        if self.quiet_since_s is None or self.waits_for:
-            return None
-        return "" if time.monotonic() >= self.quiet_since_s + QUIET_S else None
+class _RolloutError(Exception):
+    """Ends a rollout. `is_bad_release` is False if the failures say nothing about the release."""
 
-    def health(
-        self, report: _Report | CommandError, busy: set[str] | None, healthy_time_s: float
-    ) -> str | None:
-        """Return why an updated group is failing, '' if all are healthy, or None to poll again."""
-        if isinstance(report, CommandError):
-            return self._unreachable(report)
-        self.received_s = time.monotonic()
-        failure, unproven = self._group_health(report, healthy_time_s)
-        planned = [name for name in sorted(self.watched) if busy is None or name in busy]
-        self.waits_for = unproven or ", ".join(planned)
-        return failure or (None if self.waits_for else "")
-
-    def _unreachable(self, error: CommandError) -> str | None:
-        self.waits_for = f"a response ({error})"
-        self.quiet_since_s = None
-        is_lost = time.monotonic() > self.received_s + UNREACHABLE_TIMEOUT_S
-        return f"{error}; the result on this host is unknown. {_REREAD_HINT}" if is_lost else None
-
-    def _group_health(self, report: _Report, healthy_time_s: float) -> tuple[str, str]:
-        """Return the failures of this host's updated groups, and the reasons to keep waiting."""
-        failures = []
-        unproven = []
-        for group in report["groups"]:
-            name = group["name"]
-            if name not in self.watched:
-                continue
-            # A crash before this command does not fail it, so that a retry succeeds once the
-            # cause is fixed. The host reports the process as starting until it has recovered.
-            if group["crashes"] > self.crashes.get(name, 0):
-                failures.append(group["last_crash"])
-            else:
-                failures += group["failed"]
-            self.crashes[name] = group["crashes"]
-            unproven += group["starting"]
-            if 0 <= group["healthy_s"] < healthy_time_s:
-                unproven.append(f"{name} to stay up for {healthy_time_s:g} s")
-        for name, why in report["blocked"].items():
-            if name.partition(":")[0] in self.watched:
-                unproven.append(f"{name} to start again ({why})")
-        return "; ".join(failures), ", ".join(unproven)
+    def __init__(self, failures: Mapping[str, str], *, is_bad_release: bool) -> None:
+        self.failures = failures
+        self.is_bad_release = is_bad_release
 
 
 def has_changes(reading: RereadBody) -> bool:
     """Return whether a host's reread configuration has groups to add, change or remove."""
-    return bool(reading["removed"] or _new_groups(reading))
+    return bool(reading["removed"] or reading["changed"] or reading["added"])
 
 
-def update_in_batches(
-    agent: AgentClient,
-    readings: Mapping[str, RereadBody],
-    *,
-    at_a_time: int,
-    timeout_s: float,
-    healthy_time_s: float,
-    show: ShowProgress,
-) -> Iterator[tuple[str, str]]:
-    """Update hosts in steps; yield the name of a host with its failure, or '' once it is updated.
+def batches(readings: Mapping[str, RereadBody], at_a_time: int) -> list[list[str]]:
+    """Return the hosts that have changes, in the order of their updates.
 
-    A host that was yielded as updated, or had nothing to update, is yielded again if it fails a
-    later health check.
-
-    Args:
-        readings: by address, the response to `reread_configuration` that the operator was shown.
-        timeout_s: how long one step or health check may take, not counting `healthy_time_s`.
-        healthy_time_s: how long the programs of an updated group must run without a failure.
-        show: displays what each host is waiting for.
+    Init jobs come first, because later programs may run on other hosts. Broken hosts follow, so
+    that a failure costs no copy that works, and the standbys are last. Hosts on which no changed
+    program works form one batch, because one repair may depend on another.
     """
-    polled = _poll(agent, list(readings))
-    reports = {
-        name: report for name, report in polled.items() if not isinstance(report, CommandError)
-    }
-    pending = [name for name, reading in readings.items() if has_changes(reading)]
-    groups = {group for reading in readings.values() for group in _new_groups(reading)}
-    hosts = {name: _Host(each, groups - _new_groups(each)) for name, each in readings.items()}
-    for name, report in reports.items():
-        if name not in pending:
-            # The previous command may have failed here, in a group that no remaining host has.
-            hosts[name].watched.update(report["done"])
-        hosts[name].crashes = {group["name"]: group["crashes"] for group in report["groups"]}
 
-    # Another attempt begins with the hosts that are already broken, so that it breaks no others.
-    broken = [name for name in pending if _is_broken(reports.get(name), readings[name])]
-    steps = [
-        names[first : first + at_a_time]
-        for names in (broken, [name for name in pending if name not in broken])
-        for first in range(0, len(names), at_a_time)
-    ]
-    for step in (*steps, []):  # the empty step is for the final health check
-        if failures := _check_health(agent, hosts, timeout_s, healthy_time_s, show):
-            yield from failures.items()
-            return
-        has_failed = False
-        batch = {name: hosts[name] for name in step}
-        for name, failure in _update(agent, batch, timeout_s, healthy_time_s, show):
-            has_failed |= bool(failure)
-            yield name, failure
-        if has_failed:
-            return
+    def rank(name: str) -> tuple[bool, ...]:
+        each = readings[name]
+        return not each["jobs"], not each["failing"], not each["restarts"], not each["active"]
+
+    ranks = {name: rank(name) for name in readings if has_changes(readings[name])}
+    result = []
+    for _, names in sorted(all_hosts.grouped(ranks).items()):
+        is_down = all(readings[name]["failing"] == readings[name]["restarts"] for name in names)
+        size = len(names) if is_down and readings[names[0]]["failing"] else at_a_time
+        result += [names[first : first + size] for first in range(0, len(names), size)]
+    return result
 
 
-def _new_groups(reading: RereadBody) -> set[str]:
-    return {*reading["added"], *reading["changed"]}
+@dataclass
+class Rollout:
+    """One run of `cluster update` after its preview.
 
+    Attributes:
+        readings: by host, the response to `reread_configuration` that the operator was shown.
+        timeout_s: how long one batch may take, not counting its healthy time.
+        show: displays what each host is waiting for.
+        log: prints a line about a result.
+    """
 
-def _is_broken(report: _Report | None, reading: RereadBody) -> bool:
-    """Return whether a host's last update failed, or a group to change or remove is failing."""
-    if report is None:
-        return False
-    replaced = {*reading["changed"], *reading["removed"]}
-    return bool(report["problem"]) or any(
-        group["failed"] or (group["crashes"] and group["starting"])
-        for group in report["groups"]
-        if group["name"] in replaced
-    )
+    agent: AgentClient
+    readings: Mapping[str, RereadBody]
+    outcome: Outcome
+    timeout_s: float
+    show: ShowProgress
+    log: Callable[[str], None]
 
+    def __post_init__(self) -> None:
+        self._hosts = [n for n, r in self.readings.items() if has_changes(r) or r["unfinished"]]
+        #: The hosts that have the new definitions, or are loading them.
+        self._begun = [name for name in self._hosts if not has_changes(self.readings[name])]
+        self._reports: dict[str, UpdateBody] = {}
+        self._is_reverting = False
 
-def _check_health(
-    agent: AgentClient,
-    hosts: Mapping[str, _Host],
-    timeout_s: float,
-    healthy_time_s: float,
-    show: ShowProgress,
-) -> dict[str, str]:
-    """Wait until the updated groups of all hosts are healthy at once; return failures by host."""
-    deadline_s = time.monotonic() + timeout_s + healthy_time_s
-    names = [name for name, host in hosts.items() if host.watched]
-    for name in names:
-        hosts[name].received_s = time.monotonic()
-    while names:
-        busy = _applications_with_plans(agent)
-        outcomes = {
-            name: _apply_deadline(
-                hosts[name], hosts[name].health(report, busy, healthy_time_s), deadline_s
-            )
-            for name, report in _poll(agent, names).items()
-        }
-        failures = {name: outcome for name, outcome in outcomes.items() if outcome}
-        if failures or None not in outcomes.values():
-            return failures
-        show(_progress_lines({name: hosts[name] for name in names}))
-        time.sleep(POLL_PERIOD_S)
-    return {}
+    def run(self, *, at_a_time: int, healthy_time_s: float, reverts: bool) -> None:
+        """Update all hosts, and record the result in `outcome`.
 
+        Raises:
+            CommandError: the local agent has stopped responding.
+        """
+        were_down = self._down_applications()
+        try:
+            self._request(self._hosts, "announce")
+            steps = batches(self.readings, at_a_time)
+            is_repair = steps and self.readings[steps[0][0]]["failing"]
+            if self._begun and not is_repair:
+                self._wait(healthy_time_s)
+            for batch in steps:
+                self._update(batch, "try" if reverts else "apply", healthy_time_s)
+            self._wait_for_applications(healthy_time_s)
+            if set(self.outcome.down) - were_down:
+                raise _RolloutError({}, is_bad_release=True)
+            self._request(self._hosts, "finish")
+        except _RolloutError as error:
+            self._record_failures(error.failures)
+            if reverts and error.is_bad_release:
+                self._revert()
 
-def _update(
-    agent: AgentClient,
-    hosts: dict[str, _Host],
-    timeout_s: float,
-    healthy_time_s: float,
-    show: ShowProgress,
-) -> Iterator[tuple[str, str]]:
-    deadline_s = time.monotonic() + timeout_s + healthy_time_s
-    responses = for_each(list(hosts), lambda n: agent.update_groups(n, hosts[n].reading["digest"]))
-    for name, report in responses.items():
-        host = hosts[name]
-        host.received_s = time.monotonic()
-        host.watched |= _new_groups(host.reading)
-        host.crashes |= dict.fromkeys(_new_groups(host.reading), 0)
-        if isinstance(report, CommandError):  # the update may have started anyway
-            host.request_error = str(report)
-    while hosts:
-        busy = _applications_with_plans(agent)
-        for name, report in _poll(agent, list(hosts)).items():
-            host = hosts[name]
-            outcome = _apply_deadline(host, host.outcome(report, busy, healthy_time_s), deadline_s)
-            if outcome is not None:
-                del hosts[name]
-                yield name, outcome
-        show(_progress_lines(hosts))
-        if hosts:
+    def _update(self, batch: list[str], step: str, healthy_time_s: float) -> None:
+        self.outcome.left = [name for name in self.outcome.left if name not in batch]
+        self._begun += batch
+        self._wait(healthy_time_s, self._send(batch, step))
+        self.outcome.updated += batch
+        for name in batch:
+            self.log(f"{name}: updated")
+
+    def _revert(self) -> None:
+        """Revert the updated hosts one at a time, so that their other copies keep serving."""
+        self._is_reverting = True
+        begun = sorted(self._begun, key=lambda name: name not in self.outcome.failed)
+        self._send([name for name in self._hosts if name not in begun], "revert")
+        for name in begun:
+            self._begun = [name]
+            try:
+                self._request([name], "revert")
+                self._record_output(name)
+                if self._reports[name]["state"] != "reverted":
+                    return  # an earlier command had --no-revert
+                self._wait(0)
+            except _RolloutError as error:
+                self._record_failures({name: f"after the revert: {error.failures[name]}"})
+            else:
+                self.outcome.updated = [each for each in self.outcome.updated if each != name]
+                self.outcome.reverted.append(name)
+                self.log(f"{name}: reverted to the previous definitions")
+        self._send(
+            [n for n, each in self._reports.items() if each["state"] == "reverted"], "finish"
+        )
+
+    def _record_failures(self, failures: Mapping[str, str]) -> None:
+        self.outcome.updated = [name for name in self.outcome.updated if name not in failures]
+        for name, failure in failures.items():
+            earlier = self.outcome.failed.get(name)
+            self.outcome.failed[name] = f"{earlier}; {failure}" if earlier else failure
+            self.log(f"{name}: failed: {failure}")
+            self._record_output(name)
+
+    def _record_output(self, name: str) -> None:
+        output = self._reports[name]["output"] if name in self._reports else ""
+        if output and name in self.outcome.failed and name not in self.outcome.output:
+            self.outcome.output[name] = output
+            for line in output.splitlines():
+                self.log(f"  | {line}")
+
+    # --- requests --------------------------------------------------------------------------
+
+    def _send(self, names: Sequence[str], step: str = "") -> dict[str, str]:
+        """Send a step to some hosts, or only poll them. Return the error messages by host."""
+
+        def call(name: str) -> UpdateBody:
+            if not step:
+                return self.agent.get_update(name)
+            return self.agent.update_groups(name, self.readings[name]["digest"], step=step)
+
+        errors = {}
+        for name, result in for_each(names, call).items():
+            if isinstance(result, CommandError):
+                errors[name] = str(result)
+            else:
+                self._reports[name] = result
+        return errors
+
+    def _request(self, names: Sequence[str], step: str) -> None:
+        if errors := self._send(names, step):
+            raise _RolloutError(errors, is_bad_release=False)
+
+    # --- waiting ---------------------------------------------------------------------------
+
+    def _wait(self, healthy_time_s: float, rejections: Mapping[str, str] = {}) -> None:
+        """Wait until all hosts that have begun are healthy at once, or raise `_RolloutError`.
+
+        Args:
+            rejections: by host, the error of a request that may have been executed all the same.
+        """
+        busy_s = reached_s = time.monotonic()
+        deadline_s = busy_s + self.timeout_s + healthy_time_s
+        while True:
+            # A host that receives no requests warns that the update was interrupted.
+            errors = {n: text for n, text in self._send(self._hosts).items() if n in self._begun}
+            reached = [name for name in self._begun if name not in errors]
+            self._check(reached, rejections)
+            waits = {name: f"a response ({text})" for name, text in errors.items()}
+            waits |= {n: what for n in reached if (what := self._waits_for(n, healthy_time_s))}
+            now_s = time.monotonic()
+            busy_s = now_s if waits else busy_s
+            reached_s = reached_s if errors else now_s
+            if not waits and now_s >= busy_s + QUIET_S:
+                return
+            if now_s > reached_s + UNREACHABLE_TIMEOUT_S:
+                raise _RolloutError(errors, is_bad_release=False)
+            if waits and now_s > deadline_s:
+                # A reversal would kill a long migration, and would not shorten a slow stop.
+                is_slow = any(
+                    self._reports[n]["jobs"] or self._reports[n]["waiting"] for n in waits
+                )
+                late = {n: f"--timeout expired while waiting for {waits[n]}" for n in waits}
+                raise _RolloutError(late, is_bad_release=not (errors or is_slow))
+            groups = all_hosts.grouped(waits).items()
+            self.show([f"{all_hosts.names(names)}: waiting for {what}" for what, names in groups])
             time.sleep(POLL_PERIOD_S)
 
+    def _check(self, names: Iterable[str], rejections: Mapping[str, str]) -> None:
+        failures = {}
+        for name in names:
+            report = self._reports[name]
+            reading = self.readings[name]
+            if has_changes(reading) and report["digest"] != reading["digest"]:
+                lost = "its supervisord was reloaded, or updated by another command"
+                raise _RolloutError({name: rejections.get(name, lost)}, is_bad_release=False)
+            if report["state"] == "reverted" and not self._is_reverting:
+                failures[name] = report["reverted_for"] or "another command has reverted it"
+            elif report["problem"]:
+                failures[name] = report["problem"]
+        if failures:
+            raise _RolloutError(failures, is_bad_release=True)
 
-def _progress_lines(hosts: Mapping[str, _Host]) -> list[str]:
-    reasons = {name: host.waits_for for name, host in hosts.items() if host.waits_for}
-    groups = all_hosts.grouped(reasons)
-    return [f"{all_hosts.names(names)}: waiting for {what}" for what, names in groups.items()]
+    def _waits_for(self, name: str, healthy_time_s: float) -> str:
+        report = self._reports[name]
+        if report["waiting"]:
+            return f"{all_hosts.names(report['stopping'] or report['waiting'])} to stop"
+        if report["starting"]:
+            return all_hosts.names(report["starting"])
+        if 0 <= report["healthy_s"] < healthy_time_s:
+            return f"{all_hosts.names(report['done'])} to stay up for {healthy_time_s:g} s"
+        try:
+            return next(filter(None, (self._pending_start(name, n) for n in report["down"])), "")
+        except CommandError as error:
+            return f"the master ({error})"
+
+    def _pending_start(self, host: str, namespec: str) -> str:
+        # A new program may need one that a later host adds.
+        is_owed = namespec in self.readings[host]["restarts"]
+        for slot in self.agent.why(namespec)["slots"]:
+            is_pending = slot["state"] in _STARTING or (is_owed and slot["state"] in _PREVENTED)
+            if is_pending and slot["replica"] in ("", host):
+                return f"{namespec} to start again ({slot['why']})"
+        return ""
+
+    def _wait_for_applications(self, healthy_time_s: float) -> None:
+        changed = {group for report in self._reports.values() for group in report["done"]}
+        deadline_s = time.monotonic() + min(self.timeout_s, DOWN_TIMEOUT_S)
+        while (down := changed & self._down_applications()) and time.monotonic() < deadline_s:
+            self._wait(healthy_time_s)
+        self.outcome.down = sorted(down)
+
+    def _down_applications(self) -> set[str]:
+        levels = self.agent.get_summary()["application_health"]
+        return {name for name, level in levels.items() if level == "Down"}
 
 
-def _apply_deadline(host: _Host, outcome: str | None, deadline_s: float) -> str | None:
-    """Return `outcome`, or a timeout message if the host is still not ready at the deadline."""
-    if outcome is None and host.waits_for and time.monotonic() > deadline_s:
-        return (
-            f"--timeout expired while waiting for {host.waits_for}; "
-            f"the update may still complete on this host. {_REREAD_HINT}"
-        )
-    return outcome
-
-
-def _poll(agent: AgentClient, names: list[str]) -> dict[str, _Report | CommandError]:
-    """Return each host's `get_update` response or `CommandError`."""
-
-    def poll_host(host: str) -> _Report:
-        report = agent.get_update(host)
-        is_busy = report["waiting"] or report["starting"]
-        blocked = {
-            name: slot["why"]
-            for name in (() if is_busy else report["down"])
-            for slot in agent.why(name)["slots"]
-            if slot["state"] == "blocked_by_failure" and slot["replica"] in ("", host)
-        }
-        return {**report, "blocked": blocked}
-
-    return for_each(names, poll_host)
-
-
-def _applications_with_plans(agent: AgentClient) -> set[str] | None:
-    try:
-        return {plan["application_name"] for plan in agent.get_plans()}
-    except CommandError:
-        return None
+def wait_for_stops(agent: AgentClient, names: Iterable[str], timeout_s: float) -> bool:
+    """Wait while these hosts stop programs for an earlier command; return whether any did."""
+    deadline_s = time.monotonic() + timeout_s
+    has_waited = False
+    for name in names:
+        with suppress(CommandError):
+            while agent.get_update(name)["waiting"] and time.monotonic() < deadline_s:
+                has_waited = True
+                time.sleep(POLL_PERIOD_S)
+    return has_waited

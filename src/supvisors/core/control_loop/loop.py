@@ -754,6 +754,7 @@ def class_of(outcome: Outcome) -> Hashable:
         (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
         run and (run.has_started, run.awaits_readiness, run.was_late, run.is_retry),
-        run and run.cause.at_a_time and run.cause.timestamp,
+        run and run.cause.at_a_time and (run.cause.timestamp, run.probation_s, run.failures),
+        slot.update,
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

@@ -34,7 +34,7 @@ from supvisors.domain.model import (
     process_index,
 )
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport
+from supvisors.domain.runs import ACTIVE_PHASES, ProgramReport, UpdateStage
 
 
 def application_of(namespec: str) -> str:
@@ -199,12 +199,28 @@ class Slots:
             is_only_on_excluded_hosts=process is not None and not (candidates or replica),
             excluded_runs=() if replica else tuple(self._excluded_runs(namespec, reports)),
         )
+        slot = self._with_update(slot)
         if not slot.rule.has_failover:
             return slot
         infos = chain([info], (self._processes.info_at(namespec, name) for name in candidates))
         # A host that is known only from the table has no details of the section.
         section = next((each for each in infos if each is not None and each.program), info)
         return slot if section is None else _with_section(slot, section)
+
+    def _with_update(self, slot: Slot) -> Slot:
+        """Add the effect of a `cluster update` on the host of a program's run."""
+        name = slot.run.address if slot.run is not None else ""
+        report = slot.reports.get(name)
+        host = self.hosts.get(name)
+        if not (report and report.update and host and host.accepts_starts) or host.drain:
+            return slot
+        if report.update is not UpdateStage.REMOVAL:
+            return replace(slot, update=report.update)
+        if name in slot.candidates:
+            return slot
+        # It must not fail over to a host that is about to remove it too.
+        doomed = {n for n, each in slot.reports.items() if each.update is UpdateStage.REMOVAL}
+        return replace(slot, candidates=tuple(n for n in slot.candidates if n not in doomed))
 
     def _excluded_runs(self, namespec: str, accepted: Container[str]) -> Iterator[RunRecord]:
         for host, report in self._reports.of(namespec).items():

@@ -239,7 +239,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "run 'supvisors enable {subject}'",
     ),
     (State.READY, Reason.ROLLING_RESTART_FAILED): (
-        "it was not restarted, because the rolling restart could not start {subject}",
+        "it was not restarted, because {subject} failed in the rolling restart",
         "fix {subject}, then repeat the rolling restart",
     ),
     (State.READY, Reason.REQUIREMENT): (
@@ -425,6 +425,8 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         text = _EXCLUDED
     elif status.reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
         text = "its application is on {subject}, which does not define this program"
+    elif status.reason in RETRIES and slot.update:
+        text += ". It stays on this host, because its update is unfinished"
     elif status.reason in RETRIES and slot.home:
         text += _MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE
     run = next((each for each in slot.live_runs if each.self_fence_s), None)
@@ -694,15 +696,17 @@ def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) ->
     return f"no host can run it: {listed}"
 
 
-def local_rule(cause: Cause) -> str:
+def local_rule(slot: Slot, cause: Cause) -> str:
     """Return the name of the rule for which `local_host` allows only one host."""
+    if slot.update:
+        return "the trial of an update"
     return "autorestart" if cause.kind is CauseKind.AUTORESTART else "the starting strategy LOCAL"
 
 
 def no_local_host(cluster: Cluster, slot: Slot, host: str, cause: Cause) -> str:
     """Return why a program cannot start on the only host that `local_host` allows."""
     why = why_not(cluster, slot, host) or "cannot run it"
-    return f"{local_rule(cause)} allows only {host}, which {why}"
+    return f"{local_rule(slot, cause)} allows only {host}, which {why}"
 
 
 def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[str] = ()) -> str:

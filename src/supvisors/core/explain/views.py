@@ -354,7 +354,8 @@ class Views:
                 slot = replace(slot, home=None)  # LOCAL may be the only reason that it has no home
             why = _why_not(cluster, slot, process, address, failed_hosts)
             if not why and is_foreign and outcome is not None:
-                why = f"is not the host that {texts.local_rule(outcome.status.cause)} allows"
+                rule_name = texts.local_rule(outcome.slot, outcome.status.cause)
+                why = f"is not the host that {rule_name} allows"
             places.append((address.name, why))
         newest = process.newest_info
         return ProcessExplanation(

@@ -87,8 +87,9 @@ class ProcessChangeHandler:
         group: str | None
         match record:
             case GroupAdded():
-                reason = "group added"
-                code = "group_added"
+                is_known = any(address in p.infos for p in self._processes.members(record.group))
+                reason = "group changed" if is_known else "group added"
+                code = "group_changed" if is_known else "group_added"
                 infos = record.processes
                 group = record.group
             case GroupRemoved():

@@ -98,6 +98,7 @@ def cause_of(request: Request, timestamp: int) -> Cause:
         at_a_time=max(1, request.at_a_time) if kind is CauseKind.ROLLING_RESTART else 0,
         console=request.console,
         count=request.count,
+        healthy_s=request.healthy_s,
     )
 
 

@@ -35,6 +35,7 @@ _STOPS: Final = ("stop_process", "stop_application", "stop_all_applications")
 _OF_ALL_APPLICATIONS: Final = ("restart_sequence", "stop_all_applications")
 _RESTARTS: Final = ("restart_process", "rolling_restart", "restart_application")
 _MOVES: Final = ("move", "keep")
+_AFTER_CRASH: Final = (CauseKind.CRASH, CauseKind.FAILURE_RESTARTS_APPLICATION)
 _REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
 
 
@@ -247,6 +248,8 @@ class WaitingRequests:
         if action in _STOPS:
             is_reachable = any(self._is_reachable(each) for each in slot.live_runs)
             return not (state in IN_PROGRESS and is_reachable and _is_ending(outcome))
+        if action == "rolling_restart" and outcome.is_on_probation:
+            return _has_crashed_since(wait, outcome)
         if state is State.OUTDATED and (
             action in _REPLACEMENTS or _is_not_restarted(wait, outcome)
         ):
@@ -303,6 +306,8 @@ class WaitingRequests:
         left = texts.left_running(slot, is_drain=request.action == "drain")
         if left and request.action in (*_RESTARTS, "drain"):
             return left
+        if request.healthy_s and _has_crashed_since(wait, outcome):
+            return f"{name} crashed after its restart. Hint: run 'supvisors tail {name}'"
         host = request.address or (slot.desired.move.address if request.action == "keep" else "")
         is_named = not host or slot.replica or hosts in ("", host)
         if not is_named and (request.action in _MOVES or not _runs_on(outcome, host)):
@@ -388,6 +393,14 @@ def _runs_on(outcome: Outcome, host: str) -> bool:
 
 def _is_caused_by(wait: _Wait, outcome: Outcome) -> bool:
     return outcome.own_status.cause.timestamp == wait.timestamp
+
+
+def _has_crashed_since(wait: _Wait, outcome: Outcome) -> bool:
+    """Return whether a process that a rolling restart has started has crashed."""
+    run = outcome.slot.run
+    if run is None or run.generation < wait.timestamp or run.skipped_for:
+        return False
+    return run.failures > 0 or run.cause.kind in _AFTER_CRASH
 
 
 def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:

@@ -19,7 +19,7 @@ from supvisors.core.explain.texts import process_cause
 from supvisors.core.protocol.messages import CallResult
 from supvisors.core.protocol.outputs import InstructPlugin
 from supvisors.core.protocol.records import Cause
-from supvisors.core.reconciler.requires import entries_of
+from supvisors.core.reconciler.requires import Requirements, entries_of
 from supvisors.core.reconciler.rounds import CLUSTER_STRATEGIES
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
@@ -30,6 +30,7 @@ from supvisors.domain.model import (
     Distribution,
     ProcessRule,
     RunningFailureStrategy,
+    Timing,
 )
 from supvisors.domain.runs import (
     ACTIVE_PHASES,
@@ -96,7 +97,9 @@ class HostInstructions:
         self._basis: tuple[RuleBook, bool, bool] | None = None
         #: By group, the programs that are local or have had a record.
         self._known: dict[str, set[str]] = {}
-        self._local_programs: dict[str, ProgramKind] = {}
+        self._local_programs: dict[str, tuple[ProgramKind, Timing]] = {}
+        #: The `requires` of the local programs, on which their stop order depends.
+        self._requirements = Requirements(shared.processes.program_rule, shared.processes.rule_of)
         self._instructions: dict[str, Instruction] = {}
         self._is_changed = False
         self._sent_timestamp = 0
@@ -158,23 +161,27 @@ class HostInstructions:
         """Return and clear the names whose settings for the plugin may have changed."""
         names = self._desired.affected.take()
         for namespec in self._changed_processes.take():
-            if self._local_kind(namespec) != self._local_programs.get(namespec):
+            if self._local_section(namespec) != self._local_programs.get(namespec):
                 names.add(namespec)
         basis = self._processes.rules, self._leadership.master is not None, self._is_drained
         if self._basis is None or basis[0] is not self._basis[0] or basis[1:] != self._basis[1:]:
             self._is_changed = True
             self._basis = basis
+            self._requirements = Requirements(self._processes.program_rule, self._processes.rule_of)
             names.update(self._known)
             names.update(process.namespec for process in self._processes.known_to(self._local))
+        local = [name for name in sorted(names) if ":" in name and self._local_section(name)]
+        if sum(map(self._requirements.add_dependent, local)):
+            names.update(self._local_programs)
         for group in [name for name in names if ":" not in name]:
             names.update(self._known.get(group, ()))
         return names
 
-    def _local_kind(self, namespec: str) -> ProgramKind | None:
-        """Return the kind of this host's definition of a program, or None if it has none."""
+    def _local_section(self, namespec: str) -> tuple[ProgramKind, Timing] | None:
+        """Return the facts from this host's definition of a program, or None if it has none."""
         process = self._processes.find(namespec)
         info = process.infos.get(self._local) if process is not None else None
-        return info.kind if info is not None else None
+        return (info.kind, info.timing) if info is not None else None
 
     def _update(self, name: str) -> None:
         group, is_program, _ = name.partition(":")
@@ -185,8 +192,8 @@ class HostInstructions:
             self._set(f"{group}:*", self._of_application(group))
             return
         known.add(name)
-        if (kind := self._local_kind(name)) is not None:
-            self._local_programs[name] = kind
+        if (section := self._local_section(name)) is not None:
+            self._local_programs[name] = section
         else:
             self._local_programs.pop(name, None)
         self._set(name, self._of_program(name))
@@ -256,7 +263,9 @@ class HostInstructions:
                 shares_host=distribution is Distribution.SINGLE_INSTANCE,
             )
         is_excluded = not rule.lists(self._local.name, self._labels)
-        is_one_shot = rule.is_one_shot(self._local_programs[namespec])
+        kind, timing = self._local_programs[namespec]
+        is_one_shot = rule.is_one_shot(kind)
+        depth = self._requirements.depth(namespec)
         strategy = rule.running_failure_strategy
         ends_cluster = strategy in CLUSTER_STRATEGIES and self._is_selected(namespec, rule)
         is_limited = rule.is_service and rule.restart_limit is not None
@@ -276,6 +285,9 @@ class HostInstructions:
             keeps_running=rule.keeps_running and not is_one_shot,
             is_one_shot=is_one_shot,
             is_service=rule.is_service,
+            is_init_job=rule.wait_exit,
+            stop_order=rule.stop_order(depth, kind, timing.priority, timing.stopwaitsecs),
+            application_order=self._requirements.stop_order(group),
             defers_autorestart=bool(entries_of(namespec, rule))
             and self._leadership.master is not None
             and self._is_selected(namespec, rule)

@@ -175,7 +175,7 @@ class ReportsChanged:
 
 @immutable
 class GroupAdded:
-    """A process group was added to an address's Supervisor configuration."""
+    """A process group was added to an address's Supervisor configuration, or changed there."""
 
     address: str
     boot: str

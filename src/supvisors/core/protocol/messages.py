@@ -520,6 +520,7 @@ class Request:
         strategy: name of a starting or conciliation strategy, '' for the one of the rules.
         argument: extra arguments of a start; the public key of a host that is promoted.
         at_a_time: how many processes a rolling restart has down at a time.
+        healthy_s: see `Cause`.
         by: the ID of the request: the host at which it was issued, and its number there.
         entry: for `add_address`, the new host's endpoint and key.
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
@@ -550,6 +551,7 @@ class Request:
     is_for_all: bool = False
     keeps_arguments: bool = False
     count: Count = 0
+    healthy_s: Count = 0
 
     @property
     def is_large(self) -> bool:

@@ -95,6 +95,7 @@ class Cause:
         arguments: the extra arguments; used only in `DesiredState.arguments`.
         console: the member at which the operator gave the command, if a director relayed it.
         count: for `scale`, how many processes of the program `subject` may run.
+        healthy_s: for a rolling restart, how long each new process must run without a failure.
     """
 
     timestamp: int = 0
@@ -108,6 +109,7 @@ class Cause:
     arguments: str = ""
     console: str = ""
     count: Count = 0
+    healthy_s: Count = 0
 
     @property
     def accepted_by(self) -> str:
@@ -281,6 +283,7 @@ class RunRecord:
         is_replaced: a master has started another copy in its place.
         replaced_after_ms: how long its host had been silent by then, or 0 if that is unknown.
         previous_address: the host of the copy that it replaces, if that is another host.
+        probation_s: the `healthy_s` of its cause until it has been ready for that long, then 0.
     """
 
     address: str
@@ -306,6 +309,12 @@ class RunRecord:
     is_replaced: bool = False
     replaced_after_ms: int = 0
     previous_address: NameOrEmpty = ""
+    probation_s: Count = 0
+
+    @property
+    def has_failed_probation(self) -> bool:
+        """Whether it has crashed before the healthy time of its rolling restart was over."""
+        return self.probation_s > 0 and self.failures > 0
 
     @property
     def fence_wait_s(self) -> float:

@@ -21,6 +21,7 @@ from supvisors.core.reconciler.observe import restart_cause
 from supvisors.core.reconciler.status import next_attempt
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import StartingFailureStrategy
+from supvisors.domain.runs import Phase
 
 #: The starts that follow the start sequence of the applications.
 AUTOMATIC_STARTS: Final = frozenset(
@@ -96,7 +97,8 @@ class _Gate:
             return None
         if _is_late_replica(outcome) and slot.rule.start_order < self._last_in_service:
             return Status(State.ABSENT, Reason.HOST_JOINED_LATE, slot.replica)
-        is_failover = _is_due_to_round(self._application, slot)
+        is_updated = slot.update and slot.run and slot.run.phase is Phase.STOPPED_BY_UPDATE
+        is_failover = is_updated or _is_due_to_round(self._application, slot)
         blocker = self._failed if is_first else self._failed_job if is_failover else None
         if blocker and blocker.slot.rule.start_order < slot.rule.start_order < math.inf:
             return Status(State.BLOCKED, Reason.EARLIER_PROGRAM, blocker.slot.namespec, cause)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections import ChainMap
 from collections.abc import Mapping
 from dataclasses import field
@@ -26,7 +25,7 @@ from supvisors.domain.model import (
     ProcessRule,
     StartingStrategy,
 )
-from supvisors.domain.runs import Phase, ProgramKind, ProgramReport, Run
+from supvisors.domain.runs import Phase, ProgramKind, ProgramReport, Run, UpdateStage
 
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64
@@ -193,6 +192,7 @@ class Slot:
         program: under `failover`, the name of that section if it has `numprocs`, otherwise ''.
         is_omitted: its application does without it, because the home does not define it.
         lacking: if `home` is empty, the programs that each host lacks. It is only displayed.
+        update: its stage on the host of its run, unless that host is unavailable or drained.
     """
 
     namespec: str
@@ -218,6 +218,7 @@ class Slot:
     program: str = ""
     is_omitted: bool = False
     lacking: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    update: UpdateStage = UpdateStage.NONE
 
     @property
     def key(self) -> Key:
@@ -277,12 +278,7 @@ class Slot:
     @property
     def stop_order(self) -> tuple[float, ...]:
         """Its place in the stop order of its application. The highest value stops first."""
-        if not self.rule.has_failover:
-            return self.rule.stop_rank, self.requires_depth
-        if self.kind is ProgramKind.FLOATING_ADDRESS and self.rule.stop_sequence is None:
-            return (-math.inf,)
-        depth = math.inf if self.rule.has_no_dependents else self.requires_depth
-        return self.rule.stop_rank, depth, self.priority, self.stop_wait_s
+        return self.rule.stop_order(self.requires_depth, self.kind, self.priority, self.stop_wait_s)
 
     def with_run(self, run: RunRecord) -> Slot:
         """Return the slot with a changed record of its assigned run; its timeouts continue."""
@@ -464,6 +460,11 @@ class Outcome:
     own_status: Status
     status: Status
     commands: tuple[Command, ...] = ()
+
+    @property
+    def is_on_probation(self) -> bool:
+        """Whether a rolling restart waits to see that the program's new run keeps working."""
+        return self.status.state is State.READY and self.status.deadline_s is not None
 
 
 @immutable

@@ -44,7 +44,7 @@ from supvisors.core.reconciler.status import (
 )
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import FAILED_HEALTH, START_ALLOWANCE_S
-from supvisors.domain.runs import HOST_FAILURES_MAX, STABLE_S, Phase, ProgramKind
+from supvisors.domain.runs import HOST_FAILURES_MAX, SLOW_STOP_S, STABLE_S, Phase, ProgramKind
 
 #: The causes for which all programs leave a host.
 EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
@@ -53,8 +53,6 @@ TRIAL_S: Final = 30
 #: The first and the longest pause between two passes that interrupt healthy programs.
 PASS_PAUSE_S: Final = 600
 PASS_PAUSE_MAX_S: Final = 86_400
-#: A program is slow to stop if its `stopwaitsecs` exceeds this, which is Supervisor's default.
-SLOW_STOP_S: Final = 10
 
 
 class Moves:

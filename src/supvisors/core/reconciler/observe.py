@@ -53,7 +53,7 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
         is_spent = each.was_unhealthy and each.failures >= HOST_FAILURES_MAX
         if is_spent and each.generation >= slot.desired.generation and each.address not in hosts:
             assignment = replace(assignment, unhealthy_hosts=(*hosts, each.address))
-    run = _satisfy_commands(application, slot, assignment.run)
+    run = _end_probation(cluster, slot, _satisfy_commands(application, slot, assignment.run))
     if run.is_retry and run.generation > assignment.run.generation:
         # An operator's start takes over an attempt that is in progress.
         assignment = _without_failures(replace(assignment, run=run, others=others))
@@ -70,6 +70,12 @@ def with_assignment(cluster: Cluster, slot: Slot, assignment: Assignment) -> Slo
     if was_stable and assignment.run.failures <= HOST_FAILURES_MAX:
         assignment = _without_failures(assignment)
     return replace(slot, assignment=assignment, changed_s=cluster.now_s)
+
+
+def _end_probation(cluster: Cluster, slot: Slot, run: RunRecord) -> RunRecord:
+    is_steady = run.probation_s and run == slot.run and run.is_active and slot.is_ready(run)
+    is_over = is_steady and cluster.now_s >= slot.changed_s + run.probation_s
+    return replace(run, probation_s=0) if is_over else run
 
 
 def _without_failures(assignment: Assignment) -> Assignment:

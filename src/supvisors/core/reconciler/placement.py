@@ -123,7 +123,11 @@ def place_of(cluster: Cluster, application: Application, host: str) -> str:
 
 
 def local_host(cluster: Cluster, application: Application, slot: Slot, cause: Cause) -> str:
-    """Return the only host that LOCAL or `autorestart` allows for a start, or '' for any."""
+    """Return the only host that LOCAL, `autorestart` or an update allows, or '' for any."""
+    if slot.update and slot.run and slot.run.address in (slot.home or slot.candidates):
+        is_chosen = cause.kind is CauseKind.MOVE or cause.strategy in StartingStrategy.__members__
+        if not is_chosen or cause == slot.run.cause:
+            return slot.run.address
     is_local = strategy_of(cluster, application, cause) is StartingStrategy.LOCAL
     if cause.kind is CauseKind.AUTORESTART and not slot.rule.is_restarted:
         is_local |= cluster.host(cause.address).drain is None  # no failure strategy moves it

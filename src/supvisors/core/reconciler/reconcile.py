@@ -325,7 +325,7 @@ class _Plan:
     def stop_outdated(self) -> None:
         """Stop the next programs of a rolling restart, drain or move, up to its limit."""
         application = self.application
-        busy = [outcome.slot for outcome in self.outcomes if outcome.status.state in IN_PROGRESS]
+        busy = [o.slot for o in self.outcomes if o.status.state in IN_PROGRESS or o.is_on_probation]
         # A replica that does not work goes first, so that a failure costs no replica that works.
         outdated = sorted(self._in_state(State.OUTDATED), key=is_outdated_and_late, reverse=True)
         for outcome in sorted(outdated, key=lambda each: each.slot.rule.start_order):
@@ -381,6 +381,7 @@ class _Plan:
             cause=attempt.cause,
             failures=attempt.failures,
             is_retry=attempt.is_retry,
+            probation_s=attempt.cause.healthy_s,
             previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
         )
         previous = slot.assignment or Assignment(slot.namespec, slot.replica, run)
@@ -415,7 +416,7 @@ def _halted(cluster: Cluster, outcomes: list[Outcome]) -> Iterator[Outcome]:
 
 def _has_failed_to_start(outcome: Outcome, run: RunRecord) -> bool:
     has_failed = outcome.status.reason in OWN_FAILURES and not outcome.slot.is_ready(run)
-    return has_failed or run.was_late
+    return has_failed or run.was_late or run.has_failed_probation
 
 
 def _fails_rolling_restart(outcome: Outcome) -> bool:

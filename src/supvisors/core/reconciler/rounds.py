@@ -191,7 +191,10 @@ def _restarts(
         is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
         if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
             yield replace(outcome.own_status.cause, kind=CauseKind.FAILURE_RESTARTS_APPLICATION)
+    has_jobs = any(outcome.slot.completed_run for outcome, _ in current)
     for outcome, run in current if is_down else ():
+        if has_jobs and outcome.slot.update:
+            continue  # `cluster update` repeats only the jobs that have changed
         # Until the update is over, the init jobs would start on other hosts, or for nothing.
         is_over = outcome.own_status.reason not in AWAITS_HOST
         should_run = outcome.own_status.state not in _MEANT_TO_BE_DOWN

@@ -42,7 +42,7 @@ from supvisors.domain.model import (
     RunningFailureStrategy,
     StartingFailureStrategy,
 )
-from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
+from supvisors.domain.runs import HOST_FAILURES_MAX, Phase, UpdateStage
 
 #: The pause before each restart of a failed program. The last one is repeated without a limit.
 BACK_OFF_S: Final = (0.0, 1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
@@ -201,7 +201,8 @@ def _replacement_status(
         reason = Reason.ROLLING_RESTART_FAILED
         return Status(State.READY, reason, run.skipped_for, slot.desired.restart)
     if cause is None:
-        return Status(State.READY, cause=run.cause)
+        proven_s = slot.changed_s + run.probation_s if run.probation_s else None
+        return Status(State.READY, cause=run.cause, deadline_s=proven_s)
     host = place(cluster, application, slot, cause, hosts_to_avoid(slot, cause))
     if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
         local = local_host(cluster, application, slot, cause)
@@ -424,7 +425,8 @@ def _previous_run_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status
     reason = Reason.START_REJECTED
     if is_updating and host.state is HostState.REPORTING:
         may_move = host.is_stalled and slot.rule.has_failover  # `autostart` could duplicate others
-        if not (host.accepts_starts or host.is_abandoned or may_move):
+        is_over = host.accepts_starts and slot.update is not UpdateStage.REPLACEMENT
+        if not (is_over or host.is_abandoned or may_move):
             return Status(State.WAITING, Reason.UPDATE_IN_PROGRESS, run.address)
         pause_s = 0.0 if run.address in slot.candidates else UPDATE_WAIT_S
         reason = Reason.UPDATE_IN_PROGRESS

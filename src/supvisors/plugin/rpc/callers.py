@@ -12,8 +12,7 @@ from __future__ import annotations
 
 import functools
 import platform
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -44,26 +43,10 @@ class ServerInfo:
 UNKNOWN = ServerInfo(DENY_ALL, frozenset())
 
 _requests: list[Any] = []
-_own_callers: list[int] = []
-
-
-@contextmanager
-def own_caller(number: int) -> Iterator[None]:
-    """Attribute the calls within the block to the caller ID `number`.
-
-    The number must differ from every connection number.
-    """
-    _own_callers.append(number)
-    try:
-        yield
-    finally:
-        _own_callers.pop()
 
 
 def caller() -> int | None:
-    """Return the ID of the current caller, usually a connection number, or None without one."""
-    if _own_callers:
-        return _own_callers[-1]
+    """Return the connection number of the current caller, or None without one."""
     # Medusa, Supervisor's HTTP library, uses one counter for the connections of all servers.
     return _requests[-1].channel.channel_number if _requests else None
 

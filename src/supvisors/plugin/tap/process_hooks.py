@@ -20,7 +20,7 @@ from typing import Any
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.loggers import FileHandler
 from supervisor.options import ProcessException, split_namespec
-from supervisor.states import ProcessStates
+from supervisor.states import STOPPED_STATES, ProcessStates
 
 from supvisors.domain.runs import BY_NOTHING, ProcessCause
 from supvisors.plugin.causes import Causes
@@ -243,6 +243,11 @@ class ProcessHooks:
         """Whether a start command from the agent is being executed."""
         return self._starting_with_args
 
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the process is in a state that Supervisor regards as stopped."""
+        return self.process.state in STOPPED_STATES
+
     def restore_args(self, extra_args: str) -> None:
         """Restore the extra arguments of an earlier run, unless the process already has some."""
         with contextlib.suppress(ValueError):  # ignore arguments with invalid quoting
@@ -392,6 +397,11 @@ def spawn_error_of(process: Any) -> str:
 def hooks_of(process: Any) -> ProcessHooks | None:
     """Return the `ProcessHooks` that the plugin has attached to a `Subprocess`, or None."""
     return getattr(process, ATTRIBUTE, None)
+
+
+def hooks_in(group: Any) -> list[ProcessHooks]:
+    """Return the `ProcessHooks` of the processes in one of Supervisor's groups, or [] for None."""
+    return list(filter(None, map(hooks_of, group.processes.values()))) if group else []
 
 
 def find_hooks(supervisord: Any, name: str) -> ProcessHooks | None:

@@ -19,10 +19,12 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.domain.runs import (
     BY_SELF_FENCE,
+    BY_UPDATE,
     CauseCode,
     CheckOutcome,
     ExecutionId,
     Instructions,
+    Phase,
     ProcessCause,
     RunCommand,
 )
@@ -98,6 +100,16 @@ class _Remainder:
     group: ProcessGroup
     kill_s: float
     finish: Callable[[], object] | None = None
+
+
+def _stop_process(hooks: ProcessHooks, cause: ProcessCause) -> None:
+    process = hooks.process
+    if process.state == ProcessStates.EXITED:  # it is waiting for `autorestart`
+        hooks.causes.set_cause(cause)
+        process.change_state(ProcessStates.STOPPED)
+    elif process.state in RUNNING_STATES:
+        with hooks.causes.attributed_to(cause):
+            process.stop()
 
 
 class RunControl:
@@ -230,18 +242,19 @@ class RunControl:
         hooks = hooks_of(self._process(namespec))
         if hooks is None:
             return
-        process = hooks.process
-        if process.state == ProcessStates.EXITED:  # it is waiting for `autorestart`
-            hooks.causes.set_cause(BY_SELF_FENCE)
-            process.change_state(ProcessStates.STOPPED)
-        elif process.state in RUNNING_STATES:
-            with hooks.causes.attributed_to(BY_SELF_FENCE):
-                process.stop()
+        _stop_process(hooks, BY_SELF_FENCE)
         self._guard.log(
             "warn",
             f"stopping {namespec}, because it has self_fence and this host has no permit from the "
             "master. Hint: check the agent and the network of this host",
         )
+
+    def stop_for_update(self, hooks: ProcessHooks) -> bool:
+        """Stop a process whose definition is being replaced; return whether it was active."""
+        programs = self.tracker.programs
+        was_active = programs.end(programs.get(hooks.namespec), Phase.STOPPED_BY_UPDATE)
+        _stop_process(hooks, BY_UPDATE)
+        return was_active
 
     def detect_shutdown(self) -> None:
         """Check whether supervisord has begun a shutdown or reload, and record that.
@@ -258,7 +271,7 @@ class RunControl:
                 self._check_gone(namespec)
 
     def remove(self, group: Iterable[ProcessHooks]) -> None:
-        """Record that a group was removed from supervisord, which ends its programs' runs."""
+        """Record that processes were removed from supervisord, which ends their runs."""
         namespecs = [hooks.namespec for hooks in group]
         self.tracker.remove(namespecs, self._caller())
         for namespec in namespecs:

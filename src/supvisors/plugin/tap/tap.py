@@ -16,8 +16,10 @@ from supervisor.states import ProcessStates
 from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.config_hook import index_of, section_of
+from supvisors.plugin.group_change import GroupChangedEvent
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.program_kind import kind_of
+from supvisors.plugin.stop_order import order_shutdown
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
@@ -76,6 +78,7 @@ class Tap:
             (events.ProcessStateEvent, self._on_state),
             (events.ProcessGroupAddedEvent, self._on_group_added),
             (events.ProcessGroupRemovedEvent, self._on_group_removed),
+            (GroupChangedEvent, self._on_group_changed),
             (events.SupervisorStoppingEvent, self._on_stopping),
         ]
         for event_type, handler in handlers:
@@ -221,9 +224,17 @@ class Tap:
         content = {"group": event.group, "was": was}
         self.ring.append("removed", {**content, "reports": self._changed_reports()})
 
+    def _on_group_changed(self, event: GroupChangedEvent) -> None:
+        content = {"group": event.group, "was": self.group(event.group)}
+        self._runs.remove(event.replaced)
+        self._record_reports()
+        self._hook_group(event.group, self._supervisord.process_groups[event.group])
+        self.ring.append("added", {**content, "processes": self.group(event.group)})
+
     def _on_stopping(self, event: Any) -> None:
         self._runs.detect_shutdown()
         self._record_leaving()
+        order_shutdown(self._guard, self._tracker, self._supervisord.stop_groups)
 
     # --- processes -------------------------------------------------------------------------
 
@@ -243,7 +254,7 @@ class Tap:
             process_name: self._hook(process) for process_name, process in group.processes.items()
         }
         for hooks in self._groups[name].values():
-            if not is_agent(hooks.process):
+            if not is_agent(hooks.process) and not hooks.spawns:
                 hooks.restore_args(self._tracker.instruction(hooks.namespec).arguments)
 
     def _may_spawn(self, process: Any) -> bool:

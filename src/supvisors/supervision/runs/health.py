@@ -179,7 +179,7 @@ class HealthTracker:
     def count_failure(self, program: Program, at_s: float, error: str, least: int = 0) -> bool:
         """Record that the process stopped working; return whether this host may restart it."""
         instruction = self._conditions.instruction(program.namespec)
-        failures = 0
+        failures = 1
         if instruction.counts_failures:
             failures = max(least, _earlier_failures(program, at_s) + 1)
         self._programs.update(program, failures=failures, error=error[:ERROR_LENGTH_MAX])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
@@ -14,6 +14,7 @@ from supvisors.domain.runs import (
     Phase,
     ProgramReport,
     Run,
+    UpdateStage,
 )
 
 ERROR_LENGTH_MAX: Final = 200
@@ -92,6 +93,7 @@ class ProgramTable:
         self._monotonic_s = monotonic_s
         self._programs: dict[str, Program] = {}
         self._changed: dict[str, None] = {}
+        self._stages: Mapping[str, UpdateStage] = {}
         #: The highest run ID of any program whose record was dropped.
         self._dropped_run_id = 0
         self.self_fenced: dict[str, int] = {}
@@ -152,7 +154,8 @@ class ProgramTable:
     def load(self, report: ProgramReport) -> None:
         """Store a report that need not be published."""
         program = self.add(report.namespec)
-        program.report = report
+        stage = self._stages.get(report.namespec, UpdateStage.NONE)
+        program.report = report if report.update is stage else replace(report, update=stage)
         program.changed_s = self._monotonic_s()
         if report.run is not None and report.run.phase is Phase.STOPPED_BY_COMMAND:
             program.was_taken = True
@@ -165,6 +168,13 @@ class ProgramTable:
         """Store a report, and have `take_changes` return it."""
         self.load(report)
         self._changed[report.namespec] = None
+
+    def set_stages(self, stages: Mapping[str, UpdateStage]) -> None:
+        """Set `ProgramReport.update` for the given namespecs, and clear it for all others."""
+        changed = {name for name, _ in self._stages.items() ^ stages.items()}
+        self._stages = stages
+        for name in sorted(changed):
+            self.put(self.report(name))
 
     # --- runs ------------------------------------------------------------------------------
 

@@ -35,7 +35,7 @@ from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, LocalStop, Pro
 #: A deferred `autorestart` waits this long for a new master, which covers an election.
 MASTER_WAIT_S: Final = 20
 
-_REPLACED_BY_UPDATE: Final = ACTIVE_PHASES | {Phase.CRASHED, Phase.RESTART_DUE, Phase.START_FAILED}
+REPLACED_BY_UPDATE: Final = ACTIVE_PHASES | {Phase.CRASHED, Phase.RESTART_DUE, Phase.START_FAILED}
 _FINAL: Final = (Phase.COMPLETED, Phase.CRASHED, Phase.START_FAILED, Phase.STOPPED_BY_COMMAND)
 _LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.STOPPED_BY_UPDATE}
 
@@ -397,13 +397,20 @@ class RunTracker:
             was_stopped = caller is not None and program.local_stop == LocalStop(caller)
             if was_stopped:
                 self.programs.set_local_stop(program, None)
-            elif program.run.phase not in _REPLACED_BY_UPDATE:
+            elif program.run.phase not in REPLACED_BY_UPDATE:
                 continue
             self.programs.forget_process(program)
             self.programs.update(program, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
             if was_stopped and self.instruction(program.namespec).is_managed:
                 report = ProgramReport(program.namespec, 0, replace(program.run, is_alive=False))
                 self.programs.updated[program.namespec] = report
+
+    def outdate_completion(self, namespec: str) -> None:
+        """Have the master repeat a completed job of the start sequence, which has changed."""
+        program = self.programs.get(namespec)
+        is_complete = program.run is not None and program.run.phase is Phase.COMPLETED
+        if is_complete and self.instruction(namespec).is_sequenced:
+            self.programs.update(program, phase=Phase.STOPPED_BY_UPDATE)
 
     def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
         """Record that supervisord begins to stop all programs, for a shutdown or reload.
@@ -424,6 +431,7 @@ class RunTracker:
     def reloaded(self) -> None:
         """Record that supervisord has reloaded, which ends the runs of all programs."""
         self.conditions.set_leaving(None)
+        self.programs.set_stages({})
         self._rules_digest = ""  # so that new processes must pass the checks of the next agent
         self.remove(each.namespec for each in self.programs)
 

@@ -391,7 +391,7 @@ def test_fence_and_absent_commands_produce_one_core_input(
             ["web:*", "", "", "", "2", True],
             "INCORRECT_PARAMETERS",
             "wrong parameters: restart_programs takes "
-            "string, string or int, string, string, int, boolean",
+            "string, string or int, string, string, int, boolean, int",
         ),
         (EMPTY, "fence", ["beta"], "BAD_NAME", "no host is named 'beta'; known: none"),
     ],

@@ -111,7 +111,7 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
         (
             CONTEXT,
             "restart_programs",
-            ["web:*", "", "", "", 2, True],
+            ["web:*", "", "", "", 2, True, 0],
             master_request("rolling_restart", "web:web_1", at_a_time=2),
         ),
         (
@@ -175,7 +175,7 @@ def master_request(action: Any, *names: str, wait: bool = True, **wanted: Any) -
         (
             CONTEXT,
             "restart_programs",
-            ["web:*", "", "alpha", "-v", 0, False],
+            ["web:*", "", "alpha", "-v", 0, False, 0],
             master_request(
                 "restart_process", "web:web_1", argument="-v", address="alpha", wait=False
             ),
@@ -306,9 +306,9 @@ OF_MASTER: list[tuple[str, list[object]]] = [
     ("restart_application", ["", "web", True]),
     ("start_process", ["", "web:web_1", "", True]),
     ("restart_process", ["", "web:web_1", "", True]),
-    ("restart_programs", ["web:*", "", "", "", 1, True]),
+    ("restart_programs", ["web:*", "", "", "", 1, True, 0]),
     ("start_programs", ["web:web_2", "", "beta", "", False, True]),
-    ("restart_programs", ["web:web_1", "", "alpha", "", 0, True]),
+    ("restart_programs", ["web:web_1", "", "alpha", "", 0, True, 0]),
     ("move_process", ["web:web_1", "beta", True]),
     ("keep_copy", ["web:web_1", "alpha", True]),
     ("conciliate", ["STOP"]),
@@ -480,7 +480,7 @@ UNMANAGED = (
         (
             disabled("web:web_1", "web:web_2"),
             "restart_programs",
-            ["web:*", "", "", "", 1, True],
+            ["web:*", "", "", "", 1, True, 0],
             "FAILED",
             "web:* is disabled. Hint: run 'supvisors enable web:*' first",
         ),
@@ -494,14 +494,14 @@ UNMANAGED = (
         (
             CONTEXT,
             "restart_programs",
-            ["web:*", "", "", "", -1, True],
+            ["web:*", "", "", "", -1, True, 0],
             "BAD_ARGUMENTS",
             "cannot restart -1 processes at a time: the number must be 1 or more",
         ),
         (
             CONTEXT,
             "restart_programs",
-            ["web:web_2", "", "", "", 1, True],
+            ["web:web_2", "", "", "", 1, True, 0],
             "NOT_RUNNING",
             "web:web_2 is not running on any host. Hint: start it with 'supvisors start web:web_2'",
         ),

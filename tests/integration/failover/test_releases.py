@@ -1,0 +1,250 @@
+"""`cluster update` and `restart --rolling` with good and bad releases, judged by the programs."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import groupby
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from tests.support.cli.harness import run, start
+from tests.support.live.cluster import LiveCluster
+from tests.support.live.harness import wait_for
+from tests.support.live.managed import managed
+from tests.support.messages import assert_mentions
+
+pytestmark = pytest.mark.slow
+
+#: Its arguments are the host's directory and a version. The file NAME.busy delays its stop, and
+#: NAME.VERSION.HOST makes it crash.
+PROGRAM: Final = """
+cd "$1/.."; host=${1##*/}; name=$SUPERVISOR_PROCESS_NAME; version=$2
+log() { echo "$1 $name $version $host" >> journal; }
+trap 'log stopping; sleep 0.1; while [ -e $name.busy ]; do sleep 0.1; done; log end; exit' TERM
+log start
+[ $version = broken ] && { echo "ImportError: payments" >&2; exit 1; }
+[ $name = migrate ] && { sleep 0.3; log end; exit; }
+[ $version = stuck ] && echo "connecting" || echo listening
+until [ -e $name.$version.$host ]; do sleep 0.1; done
+exit 1
+"""
+RULES: Final = """
+<root><application name="shop"><failover>{failover}</failover>
+  <program name="db"><start_sequence>1</start_sequence></program>
+  <program name="migrate"><start_sequence>2</start_sequence><wait_exit>true</wait_exit></program>
+  <program name="web"><start_sequence>3</start_sequence><readiness log="listening"/>{web}</program>
+  <program pattern="worker"><start_sequence>3</start_sequence></program>
+</application></root>
+"""
+EACH: Final = "<instances>each</instances>"
+UPDATE: Final = ("cluster", "update", "--yes", "--healthy-time")
+
+
+class Shop:
+    """The group shop on a cluster, and the journal that its programs write."""
+
+    def __init__(self, hosts: LiveCluster, directory: Path) -> None:
+        self.hosts = hosts
+        self.directory = directory
+        self._versions: dict[str, str] = {}
+
+    def write(self, *, workers: int = 1, other: str = "", **versions: str) -> None:
+        """Change the versions in the files of all hosts, and clear the journal."""
+        self._versions = {n: each for n, each in (self._versions | versions).items() if each}
+        text = f"{other}\n[group:shop]\nprograms = {','.join(self._versions)}\n"
+        for name, version in self._versions.items():
+            text += section(name, version)
+            if name == "worker":
+                text += f"numprocs = {workers}\nprocess_name = worker%(process_num)d\n"
+                text += "stopwaitsecs = 600\n"
+        self.hosts.programs = text
+        for name in self.hosts.names:
+            self.hosts.write(name, self.hosts.names)
+        (self.directory / "journal").write_text("")
+
+    def journal(self, *events: str) -> list[str]:
+        lines = (self.directory / "journal").read_text().splitlines()
+        return [line for line in lines if line.split()[0] in (events or ("start", "end"))]
+
+    def starts(self) -> list[str]:
+        """Return the starts without the repetitions that `autorestart` adds."""
+        return [line for line, _ in groupby(self.journal("start"))]
+
+    def wait(self, line: str, count: int = 1) -> None:
+        wait_for(lambda: self.journal(line.split()[0]).count(line) >= count, self.hosts.logs)
+
+    def run(self, *words: str, status: int = 0) -> str:
+        done = run(*words, "-c", self.hosts.by_name[self.hosts.names[-1]].conf)
+        assert done.returncode == status, (done.stdout, done.stderr, self.journal())
+        return done.stdout + done.stderr
+
+    def update(self, *options: str, status: int = 0) -> str:
+        return self.run(*UPDATE, "0", *options, status=status)
+
+    @contextmanager
+    def running(self, *words: str) -> Iterator[subprocess.Popen[str]]:
+        """Run a command in the background, and kill it at the end of the block."""
+        with start(*words, "-c", self.hosts.by_name[self.hosts.names[-1]].conf) as command:
+            try:
+                yield command
+            finally:
+                command.kill()
+
+    def wait_warnings(self, code: str, count: int) -> None:
+        last = self.hosts.names[-1]
+        wait_for(lambda: len(self.hosts.warnings_with(last, code)) == count, self.hosts.logs)
+
+
+def section(name: str, version: str) -> str:
+    command = f"sh %(here)s/../program %(here)s {version}"
+    return f"[program:{name}]\ncommand = {command}\nstartsecs = 0\n"
+
+
+@contextmanager
+def open_shop(
+    directory: Path, programs: str, failover: str = "together", web: str = "", count: int = 3
+) -> Iterator[Shop]:
+    (directory / "program").write_text(PROGRAM)
+    names = ("alpha", "beta", "gamma")[:count]
+    with managed(directory, RULES.format(failover=failover, web=web), names=names) as hosts:
+        shop = Shop(hosts, directory)
+        shop.write(workers=1, other="", **dict.fromkeys(programs.split(), "v1"))
+        hosts.start()
+        shop.run("start", "shop")
+        yield shop
+
+
+def test_only_changed_programs_restart_and_the_standbys_come_last(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db migrate web worker") as shop:
+        shop.run("move", "shop", "gamma")
+        shop.write(web="v2", workers=2)
+        output = shop.update()
+        assert "gamma:\n  changed: shop\n  restarts: shop:web\n  new: shop:worker1\n" in output
+        assert "alpha, beta:\n  changed: shop\n  new: shop:worker1\n" in output
+        assert output.index("gamma: updated") < output.index("alpha: updated")
+        started = {"start web v2 gamma", "start worker1 v1 gamma"}
+        assert set(shop.journal()) == {"end web v1 gamma", *started}
+        assert shop.hosts.by_name["gamma"].rpc().supervisor.reloadConfig() == [[[], [], []]]
+        shop.hosts.wait_consistent()
+
+
+def test_the_order_holds_in_an_update_and_in_a_shutdown(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db migrate web worker", count=1) as shop:
+        stops = [f"{e} {name}" for name in ("worker0", "web", "db") for e in ("stopping", "end")]
+        shop.write(db="v2", migrate="v2", web="v2", worker="v2")
+        shop.update()
+        events = [line.rsplit(" ", 2)[0] for line in shop.journal("start", "stopping", "end")]
+        assert events[:6] == stops
+        assert events.index("end migrate") < events.index("start web")
+        shop.write()
+        shop.hosts.by_name["alpha"].stop()
+        assert shop.journal("stopping", "end") == [f"{each} v2 alpha" for each in stops]
+
+
+def test_init_jobs_run_only_if_they_have_changed_or_failed(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "migrate web", count=1) as shop:
+        shop.write(web="v2")
+        shop.update()
+        assert shop.journal("start") == ["start web v2 alpha"]
+        shop.write(migrate="v3", web="stuck")
+        assert "  | connecting" in shop.update("--timeout", "4", status=1)
+        versions = ("migrate v3", "web stuck", "web v2")
+        assert shop.journal("start") == [f"start {each} alpha" for each in versions]
+        shop.write(migrate="broken", web="v4")
+        shop.update("--no-revert", status=1)
+        shop.wait("start migrate broken alpha", 8)
+        assert set(shop.journal("start")) == {"start migrate broken alpha"}
+
+
+def test_a_bad_release_is_reverted_in_place_or_kept_there(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db web worker") as shop:
+        shop.run("stop", "shop:worker0")
+        shop.write(web="broken", worker="v2")
+        assert_mentions(shop.update(status=1), "ImportError: payments", "reverted on alpha")
+        assert shop.starts() == ["start web broken alpha", "start web v1 alpha"]
+        shop.wait_warnings("update_reverted", 3)
+        shop.write(web="v1", worker="v1")
+        shop.wait_warnings("update_reverted", 0)
+
+        shop.write(web="broken")
+        shop.update("--no-revert", status=1)
+        wait_for(lambda: len(shop.journal("start")) >= 8)
+        assert set(shop.journal()) == {"end web v1 alpha", "start web broken alpha"}
+        shop.write(web="v3")
+        shop.update()
+        assert set(shop.journal()) - {"start web broken alpha"} == {"start web v3 alpha"}
+
+
+def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db web worker", count=1) as shop:
+        shop.write(web="v2", worker="v2")
+        with shop.running(*UPDATE, "600"):
+            shop.wait("start worker0 v2 alpha")
+        (tmp_path / "worker0.busy").touch()
+        (tmp_path / "web.v2.alpha").touch()
+        shop.wait("start web v1 alpha")
+        (tmp_path / "worker0.busy").unlink()
+        shop.wait("start worker0 v1 alpha")
+
+
+def test_an_update_is_completed_after_its_host_has_died_in_a_stop(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db web worker") as shop:
+        shop.write(web="v2", worker="v2")
+        (tmp_path / "web.busy").touch()
+        with shop.running(*UPDATE, "0"):
+            shop.wait("stopping web v1 alpha")
+            shop.hosts.kill_host("alpha")
+        (tmp_path / "web.busy").unlink()
+        shop.wait("start worker0 v1 beta")
+        shop.wait_warnings("update_unfinished", 2)
+        shop.update()
+        assert {"start web v2 beta", "start worker0 v2 beta"} <= set(shop.journal())
+        shop.wait_warnings("update_unfinished", 0)
+
+
+def test_a_late_failure_reverts_all_replicas_and_a_removed_program(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web worker", "spread", EACH) as shop:
+        shop.run("move", "shop:worker0", "alpha")
+        shop.write(web="v2", worker="")
+        (tmp_path / "web.v2.beta").touch()
+        shop.run(*UPDATE, "4", status=1)
+        starts = shop.starts()
+        assert starts[:3] == ["start web v2 alpha", "start web v2 beta", "start web v1 beta"]
+        assert [each.rsplit(" ", 1)[0] for each in sorted(starts[3:])] == [
+            "start web v1",
+            "start worker0 v1",
+        ]
+
+
+def test_a_rolling_restart_ends_at_a_crash_within_the_healthy_time(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", "spread", EACH, count=2) as shop:
+        shop.write()
+        shop.run("restart", "shop", "--rolling", "1", "--healthy-time", "1")
+        assert shop.journal("start") == ["start web v1 alpha", "start web v1 beta"]
+        shop.write()
+        with shop.running("restart", "shop", "--rolling", "1", "--healthy-time", "600") as command:
+            shop.wait("start web v1 alpha")
+            rpc = shop.hosts.by_name["alpha"].rpc().supvisors
+            wait_for(lambda: rpc.why("shop:web")["slots"][0]["state"] == "ready")
+            (tmp_path / "web.v1.alpha").touch()
+            assert command.wait(120) == 1
+        assert shop.journal("stopping") == ["stopping web v1 alpha"]
+
+
+def test_unmanaged_programs_keep_running_or_stay_stopped(tmp_path: Path) -> None:
+    def plain(version: str) -> str:
+        return section("off", version) + section("manual", version) + "autostart = false"
+
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(other=plain("v1"))
+        shop.update()
+        shop.hosts.by_name["alpha"].ctl("stop", "off")
+        shop.hosts.by_name["alpha"].ctl("start", "manual")
+        shop.wait("start manual v1 alpha")
+        shop.write(other=plain("broken"))
+        assert "restarts: manual:manual\n" in shop.update(status=1)
+        assert shop.starts() == ["start manual broken alpha", "start manual v1 alpha"]
