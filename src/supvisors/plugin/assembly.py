@@ -122,7 +122,7 @@ class Assembly:
         supervisord = self._supervisord
         self._guard.wrap(self._register_servers, None)()
         self._guard.wrap(self._forward_log_reopening, None)()
-        self._guard.wrap(self._hook_left_stops, None)()
+        self._guard.wrap(self._hook_fork_and_reap, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._has_stopped_group)
         self._update = GroupUpdate(self._guard, supervisord, wakeups.soon, self.runs)
@@ -160,7 +160,7 @@ class Assembly:
             self.runs.tracker.failover.release(report.namespec)
         return list(map(report_to_json, ended))
 
-    def _hook_left_stops(self) -> None:
+    def _hook_fork_and_reap(self) -> None:
         """Apply the stops that the agent has left during a stall, wherever supervisord resumes.
 
         The exit of such a run is not a crash, and its spawn must fail. An earlier check would not
@@ -169,6 +169,7 @@ class Assembly:
         options = self._supervisord.options
         fork = options.fork
         reap = self._supervisord.reap
+        fence = self._guard.wrap(self.runs.fence, None)
         left_stops = self._guard.wrap(self._left_stops, dict[str, Any]())
 
         def fork_unless_stopped() -> Any:
@@ -177,6 +178,7 @@ class Assembly:
             return fork()
 
         def stop_and_reap(*arguments: Any, **keywords: Any) -> Any:
+            fence()  # a process that its guard has killed must not count as crashed
             if self._actions is not None:
                 for stop in left_stops().values():
                     self._guard.wrap(self._actions.perform, None)(stop)

@@ -110,7 +110,7 @@ class _Programs:
 
         PostgreSQL, for example, puts each of its children in a group of its own.
         """
-        for group_id in [each for each in self._pipes if not _send(-each, 0)]:
+        for group_id in [each for each in self._pipes if not send_signal(-each, 0)]:
             self._stop_signals.pop(group_id, None)
             for end in self._pipes.pop(group_id):
                 os.close(end)
@@ -131,14 +131,14 @@ class _Programs:
 
     def stop(self) -> None:
         for pid, number in self._stop_signals.items():
-            _send(pid, number)
+            send_signal(pid, number)
 
     def freeze(self) -> None:
         """Suspend all groups, so that none can create another one before it is killed."""
         has_new = True
         while has_new:
             for group_id in self._pipes:
-                _send(-group_id, signal.SIGSTOP)
+                send_signal(-group_id, signal.SIGSTOP)
             has_new = self.scan()
 
     def release(self) -> None:
@@ -147,7 +147,8 @@ class _Programs:
                 fcntl.fcntl(end, fcntl.F_SETFL, 0)
 
 
-def _send(pid: int, signal_number: int) -> bool:
+def send_signal(pid: int, signal_number: int) -> bool:
+    """Signal a process, or a group if `pid` is negative; return whether that was possible."""
     try:
         os.kill(pid, signal_number)
     except OSError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Collection
 
+from supvisors.supervision.fence_guard import send_signal
 from supvisors.supervision.pid_table import start_time
 from supvisors.supervision.process_tree import ProcessTree, all_pids
 
@@ -57,30 +58,21 @@ class ProcessGroup:
     def send(self, signal_number: int, *, skips_group: bool = False) -> None:
         """Send a signal to all members, or with `skips_group` only to the added descendants."""
         if not skips_group and self._has_group():
-            _send(-self._id, signal_number)
+            send_signal(-self._id, signal_number)
         for pid in self._live_outsiders():
-            _send(pid, signal_number)
+            send_signal(pid, signal_number)
 
     def _has_group(self) -> bool:
         # Once the group is empty, its ID may belong to another program.
-        self._is_empty = self._is_empty or not _send(-self._id, 0)
+        self._is_empty = self._is_empty or not send_signal(-self._id, 0)
         return not self._is_empty
 
     def _live_outsiders(self) -> list[int]:
         known = self._outsiders.items()
-        return [pid for pid, started in known if start_time(pid) == started and _send(pid, 0)]
+        return [pid for pid, started in known if start_time(pid) == started and send_signal(pid, 0)]
 
     def _is_member(self, pid: int) -> bool:
         try:
             return os.getpgid(pid) == self._id and start_time(pid) is not None
         except OSError:
             return False
-
-
-def _send(pid: int, signal_number: int) -> bool:
-    """Signal a process, or a group if `pid` is negative; return whether that was possible."""
-    try:
-        os.kill(pid, signal_number)
-    except OSError:
-        return False
-    return True

@@ -16,11 +16,8 @@ import json
 import math
 import os
 import re
-import threading
-import time
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
@@ -45,11 +42,12 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.daemon.file_limit import has_spare_files
 from supvisors.daemon.log import Log
-from supvisors.daemon.tasks import start_task
+from supvisors.daemon.tasks import in_thread, start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import CheckOutcome, HealthState, Run, hide_url_secrets
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
+from supvisors.supervision.fence_guard import now_s
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
 
 #: The limit on concurrent attempts of one check, for all processes of a program together.
@@ -82,11 +80,6 @@ _NO_SPARE_FILES: Final = (
     "the agent is close to its limit on open files",
     "raise minfds in [supervisord], and restart supervisord",
 )
-
-
-def now_s() -> float:
-    """Return the time on the plugin's clock, which includes time spent in suspend."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 class _RootNotAllowedError(AttemptError):
@@ -167,7 +160,7 @@ class Monitor:
         self._readiness_failure = "no attempt has finished yet", ""
         self._readiness_tried_s = 0.0
         self._command_results: dict[str, str] = {}
-        self._root_problems: dict[object, asyncio.Future[str]] = {}
+        self._root_problems: dict[object, asyncio.Future[str | Exception]] = {}
         #: By channel, the offset and file ID to read next, and the end of the text before them.
         self._log_positions: dict[str, tuple[int, int, str]] = {}
         self._tasks = {"begin": start_task(self._begin())}
@@ -524,21 +517,16 @@ class Monitor:
         path = facts.environment.get("PATH", os.defpath)
         key = (*argv, facts.has_other_users)
         if key not in self._root_problems:
-            result = Future[str]()
-
-            def examine() -> None:
-                result.set_result(
-                    why_not_as_root(
-                        argv, facts.directory, path, has_other_users=facts.has_other_users
-                    )
+            self._root_problems[key] = in_thread(
+                lambda: why_not_as_root(
+                    argv, facts.directory, path, has_other_users=facts.has_other_users
                 )
-
-            try:
-                threading.Thread(target=examine, daemon=True).start()
-            except RuntimeError as error:
-                raise AttemptError(str(error), "raise the host's task limit") from error
-            self._root_problems[key] = asyncio.wrap_future(result)
-        if why := await asyncio.shield(self._root_problems[key]):
+            )
+        why = await asyncio.shield(self._root_problems[key])
+        if isinstance(why, Exception):
+            self._root_problems.pop(key, None)
+            raise AttemptError(str(why), "raise the host's task limit") from why
+        if why:
             raise _RootNotAllowedError(why, ROOT_HINT.format(name))
 
     async def _search_logs(self, text: str) -> str:

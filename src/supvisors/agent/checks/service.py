@@ -8,7 +8,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final
 
-from supvisors.agent.checks.monitor import Host, Monitor, now_s
+from supvisors.agent.checks.monitor import Host, Monitor
 from supvisors.agent.checks.schedule import OBSERVE_PERIOD_S
 from supvisors.agent.local_actions import Supervisord
 from supvisors.core import Core
@@ -24,6 +24,7 @@ from supvisors.core.protocol.inputs import (
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions
+from supvisors.supervision.fence_guard import now_s
 
 #: Further warnings are only logged, because warnings are part of every heartbeat.
 WARNINGS_MAX: Final = 5

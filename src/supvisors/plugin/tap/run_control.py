@@ -38,14 +38,9 @@ from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
 from supvisors.plugin.run_files import RunFiles
-from supvisors.plugin.tap.process_hooks import (
-    CHANNELS,
-    UNKNOWN_STATUS,
-    ProcessHooks,
-    hooks_of,
-    monotonic_ns,
-)
+from supvisors.plugin.tap.process_hooks import CHANNELS, UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.plugin.wake import Wakeups
+from supvisors.supervision import fence_guard
 from supvisors.supervision.process_group import ProcessGroup
 from supvisors.supervision.process_tree import ProcessTree, has_other_end
 from supvisors.supervision.runs.conditions import Rejection
@@ -133,7 +128,7 @@ class RunControl:
         socket_directory: Callable[[], str],
         on_trigger: Callable[[str], None],
     ) -> None:
-        self.tracker = RunTracker(incarnation, time.time_ns, is_connected, _permit_clock_s)
+        self.tracker = RunTracker(incarnation, time.time_ns, is_connected, fence_guard.now_s)
         self.files = RunFiles(guard)
         self.fence_guards = FenceGuards(guard, self.tracker, socket_directory)
         self._guard = guard
@@ -217,7 +212,7 @@ class RunControl:
 
         Also schedule a wake-up of the loop for the next expiry.
         """
-        now_s = _permit_clock_s()
+        now_s = fence_guard.now_s()
         due_s = self.tracker.permit.fence_due_s
         if self.fence_guards.is_overdue or (due_s is not None and due_s <= now_s):
             self._read_renewals()  # renewals may have arrived during a long loop iteration
@@ -226,7 +221,7 @@ class RunControl:
         self.fence_guards.close_finished(now_s)
         due_s = self.tracker.permit.fence_due_s
         if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
-            self._wakeups.at(time.time() + due_s - _permit_clock_s())
+            self._wakeups.at(time.time() + due_s - fence_guard.now_s())
         self._fence_due_s = due_s
 
     def arm_fence_guard(self, namespec: str) -> FenceGuard | None:
@@ -428,7 +423,7 @@ class RunControl:
         hooks.notify = NotifySocket(
             self._guard,
             instruction.watchdog_s,
-            _permit_clock_s,
+            fence_guard.now_s,
             on_readiness,
             lambda: self._on_trigger(namespec),
         )
@@ -638,7 +633,3 @@ class RunControl:
         self._next_poll_s = time.monotonic() + GROUP_POLL_S
         if self._wakeups is not None:
             self._wakeups.at(time.time() + GROUP_POLL_S)
-
-
-def _permit_clock_s() -> float:
-    return monotonic_ns() / 1e9

@@ -103,8 +103,6 @@ class Tap:
     def _hook_loop(self) -> None:
         """Hook into supervisord's loop to run periodic checks and record run changes."""
         tick = self._supervisord.tick
-        reap = self._supervisord.reap
-        fence = self._guard.wrap(self._runs.fence, None)
         poll = self._guard.wrap(self._runs.poll, None)
         record_reports = self._guard.wrap(self._record_reports, None)
 
@@ -113,12 +111,7 @@ class Tap:
             record_reports()
             return tick(*arguments, **options)
 
-        def fence_and_reap(*arguments: Any, **options: Any) -> Any:
-            fence()  # a process that its guard has killed must not count as crashed
-            return reap(*arguments, **options)
-
         self._supervisord.tick = tick_and_record
-        self._supervisord.reap = fence_and_reap
 
     def _record_leaving(self) -> None:
         """Record a new shutdown or reload, which must precede the ends of the runs that it causes.
