@@ -409,7 +409,7 @@ def _about_agent(away: AbsentPeer, received_s: float, now: float) -> Finding:
             hint = "run 'supervisorctl tail supvisors' on that host to see why"
         case _:
             how = "running but unreachable"
-            hint = "check the network to that host"
+            hint = "check the network to that host, and the disk of its state_dir"
     warning = Notice(
         "agent_down",
         f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "

@@ -459,6 +459,9 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     )
     text = text.removesuffix(" ()") + _caveat(cluster, outcome)
     text += _health_restarts(outcome) + _outdated_self_fence(slot)
+    for host in sorted({each.address for each in slot.live_runs}):
+        if cluster.host(host).is_stalled:
+            text += f". The supervisord on {host} does not respond"
     link = _broken_link_of(cluster, outcome)
     return f"{text}. Note that {link}" if link else text
 
