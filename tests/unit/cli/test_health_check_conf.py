@@ -8,7 +8,10 @@ from pathlib import Path
 import pytest
 
 from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.config_checks import examine
 from supvisors.cli.setup.section import examine_section
+from supvisors.domain.runs import ProgramKind
+from supvisors.rules.summary import describe_moves
 from tests.support.cli.harness import BASE, write
 
 EXEC = '<liveness exec="ping"/>'
@@ -94,7 +97,8 @@ def test_check_as_root_needs_allow_root_if_another_user_is_involved(
     shutil.chown(write(tmp_path, "", "shared"), group=65534)
     (tmp_path / "script").chmod(0o755)
     (tmp_path / "shared").chmod(0o664)
-    text = f'<root><application name="db"><program name="db">{EXEC}</program></application></root>'
+    rule = f'<failover>together</failover><program name="db">{EXEC}</program>'
+    text = f'<root><application name="db">{rule}</application></root>'
     options = f"[supvisors]\nrules_file = {write(tmp_path, text, 'rules.xml')}\n"
     program = "[program:db]\ncommand = sleep 1\ndirectory = /\n"
     program += f'environment = PATH="{tmp_path}:/usr/bin:/bin"\n'
@@ -102,3 +106,7 @@ def test_check_as_root_needs_allow_root_if_another_user_is_involved(
     found = examine_section(supervisor_conf.read(str(conf)))
     assert not found.faults
     assert any("allow_root = true" in each.hint for each in found.warnings) == is_skipped
+    moves = examine(supervisor_conf.read(str(conf))).moves
+    assert ("check of db:db is skipped" in str(moves)) == is_skipped
+    assert found.rules is not None
+    assert "allow_root" in describe_moves(found.rules, {"db:db": ProgramKind.SERVER})[-1]

@@ -12,6 +12,7 @@ from typing import Final
 
 from supvisors.cli.setup.failover import FailoverGap, failover_gaps
 from supvisors.cli.setup.floating_ip import stored_rules
+from supvisors.cli.setup.health_checks import check_command_warnings
 from supvisors.cli.setup.http_server import check_http_server
 from supvisors.cli.setup.interpreter import Outcome, check_interpreter
 from supvisors.cli.setup.places import problem_at, value_of
@@ -150,7 +151,8 @@ def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) 
     if settings is not None:
         rules = replace(stored_rules(settings.state_dir) or rules, auto_fence_s=auto_s(settings))
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
-    return tuple(describe_moves(rules, kinds))
+    may_skip_checks = any(check_command_warnings(reading, rules))
+    return tuple(describe_moves(rules, kinds, may_skip_checks=may_skip_checks))
 
 
 def _findings(

@@ -107,7 +107,10 @@ def _command_problems(
     if is_root and not agent_uid and os.geteuid() == 0 and not allows_root(reading.checks[name]):
         has_other_users = any(each.uid for each in reading.configs.values())
         if why := why_not_as_root(argv, directory, path, has_other_users=has_other_users):
-            yield f"is skipped: {why}", f"To fix that, {ROOT_HINT.format(name)}"
+            yield (
+                f"is skipped, and protects nothing: {why}",
+                f"To fix that, {ROOT_HINT.format(name)}",
+            )
     is_dropped = _CHANGES_USER.search(config.command) and not _CHANGES_USER.search(f"{argv[0]} ")
     if is_root and is_dropped:
         yield (
