@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from supvisors.agent.handlers import CommandContext, Verified, perform
+from supvisors.agent.handlers import CommandContext, FromDisk, Verified, perform
 
 
 def request_of(context: CommandContext, name: str, params: Sequence[object]) -> object:
@@ -13,4 +13,9 @@ def request_of(context: CommandContext, name: str, params: Sequence[object]) -> 
     The agent's later check of the processes is left out, so a redundant command is rejected.
     """
     result = perform(context, name, params)
+    if isinstance(result, FromDisk):
+        try:
+            result.work().send(None)  # a simulated disk responds at once
+        except StopIteration as finished:
+            result = finished.value
     return result.request() if isinstance(result, Verified) else result

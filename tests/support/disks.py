@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import subprocess
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -51,3 +52,21 @@ def mounted_disk(path: Path, size_mb: int = 8) -> Iterator[Disk]:
         yield Disk(path)
     finally:
         subprocess.run(["umount", "--lazy", str(path)], check=True)
+
+
+@contextmanager
+def hanging(path: Path) -> Iterator[None]:
+    """Cover a directory with a file system that has no server. Fail if the block waits for it."""
+    with open("/dev/fuse", "r+b", buffering=0) as device:
+        options = "fd=0,rootmode=40000,user_id=0,group_id=0"
+        command = ["mount", "-cin", "-t", "fuse", "-o", options, "none", str(path)]
+        subprocess.run(command, stdin=device, check=True)
+        rescue = threading.Timer(10, device.close)
+        rescue.start()
+        try:
+            yield
+            assert not device.closed, "the caller has waited for the disk"
+        finally:
+            rescue.cancel()
+            device.close()
+            subprocess.run(["umount", "-cil", path], check=True)

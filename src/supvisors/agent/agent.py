@@ -135,7 +135,6 @@ class Agent:
     Args:
         hello: supervisord's first message, with its identity and its `[supvisors]` options.
         event_store: the NATS event stream, or None in the other topologies.
-        has_keys: the agent was started with keys for the bus.
         trace: records all inputs, if tracing is enabled.
         exit_status: receives the exit status of the process when the agent has to exit.
     """
@@ -155,7 +154,6 @@ class Agent:
         zmq_context: zmq.Context[Any],
         guard: ReceiveGuard,
         state_lock: StateDirLock | None,
-        has_keys: bool,
         trace: InputTrace | None,
         log: Log,
         exit_status: asyncio.Future[int],
@@ -206,7 +204,7 @@ class Agent:
             self.handle,
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
             HostMaintenance(hello).perform,
-            lambda host_count: check_director(config.settings, host_count, log),
+            lambda count: check_director(config.settings, peers.engine.host_keys(), count, log),
             partial(renew_guards, os.path.dirname(hello.pid_table_path), hello.boot),
             log,
         )
@@ -214,7 +212,7 @@ class Agent:
             lambda: config.settings,
             lambda: config.roster,
             self._commands.defer,
-            has_keys,
+            peers.engine.host_keys,
             log,
             stored_rules=rules.stored_text,
         )

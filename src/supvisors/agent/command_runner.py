@@ -98,7 +98,7 @@ class CommandRunner:
         self._call_http_server = call_http_server
         self._waiting: dict[RequestId, tuple[handlers.Deferred[object], Invocation]] = {}
         self._worker = ForkedWorker()
-        self._computations: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
         #: When the latest stop was received, on the monotonic clock.
         self._stop_received_s = -math.inf
 
@@ -120,6 +120,9 @@ class CommandRunner:
         except handlers.CommandRejectedError as error:
             call.fail(error)
             return
+        self._dispatch(call, result)
+
+    def _dispatch(self, call: Invocation, result: object) -> None:
         if isinstance(result, handlers.Immediate | handlers.Deferred):
             send = partial(self._reply, call.send, self._records.save_counts())
             call = replace(call, send=send)
@@ -131,10 +134,10 @@ class CommandRunner:
                 self.defer(call, result)
             case handlers.Parallel():
                 self._defer_all(call, result)
-            case handlers.Computation():
-                task = asyncio.create_task(self._compute(result, call.reply, call.by))
-                self._computations.add(task)
-                task.add_done_callback(self._computations.discard)
+            case handlers.Computation() | handlers.FromDisk():
+                task = asyncio.create_task(self._await_result(call, result))
+                self._tasks.add(task)
+                task.add_done_callback(self._tasks.discard)
             case handlers.ForHttpServer():
                 self._call_http_server(call.method, result.params, call.reply)
             case _:
@@ -265,11 +268,16 @@ class CommandRunner:
         else:
             reply(fault=fault, text=text)
 
-    async def _compute(self, command: handlers.Computation[object], reply: Reply, by: str) -> None:
+    async def _await_result(
+        self, call: Invocation, command: handlers.Computation[object] | handlers.FromDisk[object]
+    ) -> None:
         try:
-            reply(result=await self._worker.compute(command.work, by))
+            if isinstance(command, handlers.FromDisk):
+                self._dispatch(call, await command.work())
+            else:
+                call.reply(result=await self._worker.compute(command.work, call.by))
         except handlers.CommandRejectedError as error:
-            reply(fault=error.fault, text=error.text)
+            call.fail(error)
 
 
 def _last_stop_ns(context: handlers.CommandContext) -> int:

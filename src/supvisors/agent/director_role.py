@@ -14,21 +14,26 @@ from supvisors.config import Settings
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.daemon.file_limit import raise_limit, too_many_addresses
 from supvisors.daemon.log import Log
-from supvisors.keys import KeysError, KeyStore
+from supvisors.daemon.tasks import read_in_thread
+from supvisors.keys import Keys
 
 
-async def check_director(settings: Settings, host_count: int, log: Log) -> str:
+async def check_director(settings: Settings, keys: Keys | None, host_count: int, log: Log) -> str:
     """Check that this host can become a director; return its public key or ''.
 
     Raises:
         StartupError: it lacks a writable `state_dir`, enough file descriptors or NATS permissions.
     """
-    if settings.state_dir is None or not os.access(settings.state_dir, os.W_OK):
+    try:
+        is_writable = await read_in_thread(lambda: os.access(settings.state_dir or "", os.W_OK))
+    except OSError as error:
+        raise StartupError(f"it cannot access its state_dir: {error}") from error
+    if not is_writable:
         raise StartupError(
             "it has no writable state_dir, in which a director saves its role and the assignment "
             "table. Hint: set state_dir on that host, and restart its agent"
         )
-    key = _public_keys(settings).get(settings.local.name, "")
+    key = keys.public if keys else ""
     for fault in too_many_addresses(
         host_count,
         raise_limit(),
@@ -45,22 +50,11 @@ async def check_director(settings: Settings, host_count: int, log: Log) -> str:
     return key
 
 
-def with_public_keys(settings: Settings, snapshot: PeerSnapshot) -> PeerSnapshot:
+def with_public_keys(local: str, keys: Keys | None, snapshot: PeerSnapshot) -> PeerSnapshot:
     """Return a copy of the snapshot with the known public key of each host in its host list.
 
     In the star topology, a member that is promoted to director does not have these keys yet.
     """
-    keys = _public_keys(settings)
-    roster = (replace(entry, key=keys.get(entry.name, entry.key)) for entry in snapshot.roster)
+    known = {**keys.peers, local: keys.public} if keys else {}
+    roster = (replace(entry, key=known.get(entry.name, entry.key)) for entry in snapshot.roster)
     return replace(snapshot, roster=tuple(roster))
-
-
-def _public_keys(settings: Settings) -> dict[str, str]:
-    """Return the keys with which the hosts of a star authenticate, including our own."""
-    if settings.state_dir is None or settings.servers:
-        return {}
-    store = KeyStore(settings.state_dir)
-    try:
-        return {**store.peers(), settings.local.name: store.public()}
-    except KeysError:  # hosts on one machine need no keys
-        return {}

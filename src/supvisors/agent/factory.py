@@ -190,7 +190,7 @@ async def _build(
     def snapshot_for_peer(address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
         snapshot = core.peer_list(address, had)
         if snapshot is not None and snapshot.roster and had is not None and had.member:
-            return with_public_keys(config.settings, snapshot)
+            return with_public_keys(settings.local.name, engine.host_keys(), snapshot)
         return snapshot
 
     local_agent = LocalAgent(
@@ -220,7 +220,6 @@ async def _build(
         zmq_context=zmq_context,
         guard=guard,
         state_lock=state_lock,
-        has_keys=keys is not None,
         trace=trace,
         log=log,
         exit_status=exit_status,

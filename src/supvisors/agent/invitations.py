@@ -35,6 +35,7 @@ from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.protocol.inputs import MasterRequest
 from supvisors.core.protocol.messages import Request, RosterEntry
 from supvisors.daemon.log import Log
+from supvisors.daemon.tasks import read_in_thread, start_task
 from supvisors.domain.model import Topology
 from supvisors.domain.notice import Notice
 from supvisors.files.reading import read_whole
@@ -66,6 +67,7 @@ class _OpenInvitation:
     entry: RosterEntry | None = None
     is_granted: bool = False
     respond: ResponseCallback | None = None
+    sending: asyncio.Task[None] | None = None
 
 
 class InvitationService:
@@ -79,7 +81,6 @@ class InvitationService:
         keys: returns the current keys, or None if the cluster uses no keys.
         clock_s: returns the POSIX time.
         stored_rules: returns the text of the stored rules, or None if there are none.
-        has_keys: the agent was started with keys for the bus.
     """
 
     def __init__(
@@ -92,7 +93,6 @@ class InvitationService:
         keys: Callable[[], Keys | None],
         clock_s: Callable[[], float],
         stored_rules: Callable[[], bytes | None],
-        has_keys: bool,
         log: Log,
     ) -> None:
         self._settings = settings
@@ -102,7 +102,6 @@ class InvitationService:
         self._keys = keys
         self._clock_s = clock_s
         self._stored_rules = stored_rules
-        self._has_keys = has_keys
         self._log = log
         self._invitations: list[_OpenInvitation] = []
         self._port: InvitationPort | None = None
@@ -142,7 +141,7 @@ class InvitationService:
         self._log.write("info", "invitation created", facts)
         key = self._port.key
         return Invitation(
-            own.name, own.host, port, key, secret, expires_s, self._has_keys, name
+            own.name, own.host, port, key, secret, expires_s, self._keys() is not None, name
         ).line
 
     def warnings(self) -> list[Notice]:
@@ -298,15 +297,27 @@ class InvitationService:
         ):
             return
         invitation.respond = None
+        invitation.sending = start_task(self._send_welcome(entry.name, respond))
+
+    async def _send_welcome(self, name: str, respond: ResponseCallback) -> None:
+        port = self._port
+        read = partial(_local_rules, self._settings(), name)
         try:
-            respond(encode_join(self._welcome(entry.name)))
-        except CommandRejectedError as error:
-            self._reject(respond, error.text)
+            rules = self._stored_rules() or await read_in_thread(read)
+            send = partial(respond, encode_join(self._welcome(name, rules)))
+        except (ConfigError, OSError) as error:
+            text = (
+                f"the inviting host cannot read its rules ({error}). Hint: make the file readable "
+                "and valid, then join again"
+            )
+            send = partial(self._reject, respond, text)
+        if port is not None and port is self._port:  # it may have been closed meanwhile
+            send()
 
     def _roster_entry(self, name: str) -> RosterEntry | None:
         return next((e for e in self._roster() if e.name == name and not e.removed), None)
 
-    def _welcome(self, name: str) -> Welcome:
+    def _welcome(self, name: str, rules: bytes | None) -> Welcome:
         settings = self._settings()
         roster = tuple(self._roster())
         pairs = (line.partition(" = ") for line in shared_options(settings))
@@ -332,19 +343,11 @@ class InvitationService:
             host_keys = {
                 n: tuple(filter(None, (known_keys[n], keys.pending.get(n)))) for n in names
             }
-        rules = self._stored_rules() or _local_rules(settings, name)
         return Welcome("", roster, host_keys, options, rules)
 
 
 def _local_rules(settings: Settings, joining: str) -> bytes | None:
     """Return this host's rules files as one file for the host `joining`, or None without any."""
     names = settings.rule_names and [*settings.rule_names, joining]
-    try:
-        files = {path: read_whole(path, WELCOME_BYTES_MAX // 2) for path in find_files(settings)}
-        return combine_files(files, names, settings) if files else None
-    except (ConfigError, OSError) as error:
-        text = (
-            f"the inviting host cannot read its rules ({error}). Hint: make the file readable and "
-            "valid, then join again"
-        )
-        raise CommandRejectedError("FAILED", text) from error
+    files = {path: read_whole(path, WELCOME_BYTES_MAX // 2) for path in find_files(settings)}
+    return combine_files(files, names, settings) if files else None

@@ -20,7 +20,7 @@ from supvisors.core.cluster.host_names import why_invalid
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
-from supvisors.keys import Keys, KeysError, KeyStore, read_key
+from supvisors.keys import Keys, read_key
 
 MINUTES_MAX: Final = 7 * 24 * 60
 KEYS_HINT = (
@@ -31,10 +31,7 @@ KEYS_HINT = (
 class JoinService:
     """Implements the commands `add_address` and `invite` on one host.
 
-    Args:
-        has_keys: the agent was started with keys for the bus.
-
-    See `InvitationService` for the other arguments.
+    See `InvitationService` for the arguments.
     """
 
     def __init__(
@@ -42,7 +39,7 @@ class JoinService:
         settings: Callable[[], Settings],
         roster: Callable[[], Sequence[RosterEntry]],
         submit: Callable[[Invocation, Deferred[bool]], None],
-        has_keys: bool,
+        keys: Callable[[], Keys | None],
         log: Log,
         clock_s: Callable[[], float] = time.time,
         *,
@@ -50,7 +47,7 @@ class JoinService:
     ) -> None:
         self._settings = settings
         self._roster = roster
-        self._has_keys = has_keys
+        self._keys = keys
         self._invitations = InvitationService(
             settings=settings,
             roster=roster,
@@ -59,7 +56,6 @@ class JoinService:
             keys=self._keys,
             clock_s=clock_s,
             stored_rules=stored_rules,
-            has_keys=has_keys,
             log=log,
         )
 
@@ -123,19 +119,12 @@ class JoinService:
                 f"{local.name} was removed from the cluster. "
                 "Hint: create the invitation on another host"
             )
-        if not self._has_keys and leaves_loopback(local):
+        if self._keys() is None and leaves_loopback(local):
             return (
                 f"agents need keys to communicate over the network, and {local.host} is not a "
                 f"loopback address: {KEYS_HINT}"
             )
         return ""
-
-    def _keys(self) -> Keys | None:
-        state_dir = self._settings().state_dir
-        try:
-            return KeyStore(state_dir).load() if self._has_keys and state_dir else None
-        except KeysError as error:
-            raise CommandRejectedError("FAILED", str(error)) from error
 
 
 def checked_entry(settings: Settings, keys: Keys | None, request: RosterEntry) -> RosterEntry:

@@ -16,6 +16,7 @@ from supvisors.config import ConfigError, Settings
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.daemon.disk_worker import DiskWorker
+from supvisors.daemon.tasks import read_in_thread
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
@@ -156,7 +157,7 @@ class RulesSource:
             record, rules, active.digest, list(changes(active, rules)), list(map(str, warnings))
         )
 
-    def check_local_file(self, processes: ProcessNames) -> CheckedRules:
+    async def check_local_file(self, processes: ProcessNames) -> CheckedRules:
         """Validate this host's rules files, which must not be older than the active rules."""
         settings = self._settings()
         host = settings.local.name
@@ -167,10 +168,7 @@ class RulesSource:
             )
             raise CommandRejectedError("FAILED", problem)
         try:
-            files = read_configured_files(settings, lambda _option: (host, None))
-            # The removal of a file that a glob matched changes only its directory.
-            directories = map(os.path.dirname, files) if settings.rules_files else ()
-            changed_ns = max(os.stat(path).st_ctime_ns for path in (*files, *directories))
+            files, changed_ns = await read_in_thread(lambda: _read_local_files(settings))
         except (ConfigError, OSError) as error:
             problem = f"the rules were not changed, because {host} cannot read them: {error}"
             raise CommandRejectedError("FAILED", problem) from error
@@ -254,6 +252,14 @@ class RulesSource:
                 f"{', '.join(unknown[:10])}{more}",
                 "start these hosts, or correct the names and run 'supvisors rules apply FILE'",
             )
+
+
+def _read_local_files(settings: Settings) -> tuple[dict[str, bytes], int]:
+    """Return the content of each rules file, and the time of the latest change in ns."""
+    files = read_configured_files(settings, lambda _option: (settings.local.name, None))
+    # The removal of a file that a glob matched changes only its directory.
+    directories = map(os.path.dirname, files) if settings.rules_files else ()
+    return files, max(os.stat(path).st_ctime_ns for path in (*files, *directories))
 
 
 def _parse_or_none(

@@ -9,6 +9,7 @@ from supvisors.bus import Bus
 from supvisors.core.protocol.messages import RosterEntry
 from supvisors.core.protocol.outputs import LeaseOutput, TableStreamOutput
 from supvisors.domain.notice import Notice
+from supvisors.keys import Keys
 
 
 class EventStore(Protocol):
@@ -49,6 +50,9 @@ class Engine(Protocol):
     @property
     def server(self) -> str:
         """The URL of the connected NATS server; '' if there is none, or outside NATS mode."""
+
+    def host_keys(self) -> Keys | None:
+        """Return the keys with which hosts authenticate, or None if they use none."""
 
     def nats_health(self) -> NatsHealth | None:
         """Return the state of the NATS servers, or None in the other topologies."""

@@ -11,6 +11,8 @@ from typing import Any, Final, TypeVar
 #: How long a reader may handle a burst of input before it lets other work run. The limit is a time
 #: and not a count, because heartbeats must also be punctual while the agent gets little CPU time.
 READ_SLICE_S: Final = 0.01
+#: This is below the shortest timeout of a command's caller.
+DISK_TIMEOUT_S: Final = 4.0
 
 _Result = TypeVar("_Result")
 
@@ -43,3 +45,14 @@ def in_thread(work: Callable[[], _Result]) -> asyncio.Future[_Result | Exception
     except RuntimeError as error:  # the system cannot create another thread
         outcome.set_result(error)
     return asyncio.wrap_future(outcome)
+
+
+async def read_in_thread(read: Callable[[], _Result]) -> _Result:
+    """Call a function that reads files; raise `OSError` if it hangs or no thread can start."""
+    try:
+        result = await asyncio.wait_for(in_thread(read), DISK_TIMEOUT_S)
+    except TimeoutError:
+        raise OSError("the disk does not respond, and must be checked") from None
+    if isinstance(result, Exception):
+        raise OSError(result) if isinstance(result, RuntimeError) else result
+    return result

@@ -8,8 +8,10 @@ stopped. A failed write is retried until the latest records are on disk.
 from __future__ import annotations
 
 import threading
+from functools import partial
 from typing import Final, Generic
 
+from supvisors.daemon.disk_worker import wait_for_disk
 from supvisors.daemon.log import Log
 from supvisors.domain.notice import Notice
 from supvisors.storage.record_file import Record, RecordKind, StateError, StateFile
@@ -73,7 +75,8 @@ class BackgroundSaver(Generic[Record]):
             self._changed.notify_all()
             if not waits or self._is_hanging:
                 return
-            if not self._changed.wait_for(self._is_idle, PATIENCE_S):
+            wait = partial(self._changed.wait_for, self._is_idle)
+            if not wait_for_disk(wait, PATIENCE_S, lambda: self._is_hanging):
                 self._is_hanging = True
                 message = (
                     f"changes to {self._kind.file_name} are applied, but the disk has not "

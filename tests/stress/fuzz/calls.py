@@ -5,6 +5,7 @@ Each call must give a JSON-encodable result or a Supervisor fault, and the core 
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import random
 from datetime import UTC, datetime
@@ -20,6 +21,7 @@ from supvisors.agent.handlers import (
     CommandRejectedError,
     Computation,
     Deferred,
+    FromDisk,
     Immediate,
     Parallel,
     Verified,
@@ -117,7 +119,7 @@ class _NoFiles:
     def check(self, text: bytes, file: str, processes: object) -> NoReturn:
         raise CommandRejectedError("FAILED", "no rules are accepted here")
 
-    def check_local_file(self, processes: object) -> NoReturn:
+    async def check_local_file(self, processes: object) -> NoReturn:
         raise CommandRejectedError("FAILED", "no rules are accepted here")
 
     def make(self) -> NoReturn:
@@ -195,6 +197,7 @@ class XmlRpc(FuzzTarget):
         try:
             result = perform(context, call.method, params)
             result = result.work() if isinstance(result, Computation) else result
+            result = asyncio.run(result.work()) if isinstance(result, FromDisk) else result
             result = result.request() if isinstance(result, Verified) else result
         except CommandRejectedError as refused:
             frame({"text": refused.text})

@@ -371,7 +371,7 @@ class _RulesFile:
         record = RulesRecord(digest=text.decode(), file=file)
         return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
 
-    def check_local_file(self, processes: object) -> CheckedRules:
+    async def check_local_file(self, processes: object) -> CheckedRules:
         return self.check(self.host.rules_file.encode(), "rules.xml", processes)
 
 

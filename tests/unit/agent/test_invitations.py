@@ -41,6 +41,7 @@ from supvisors.keys.pairs import new_pair
 from supvisors.rules import parse_rules
 from tests.support.cli.harness import SERVER, write
 from tests.support.cli.init import snapshot
+from tests.support.disks import hanging
 from tests.support.journal.harness import RecordingLog
 from tests.support.ports import HOST, internal_port
 
@@ -74,7 +75,7 @@ class Director:
             lambda: self.settings,
             lambda: self.roster,
             self._order,
-            has_keys,
+            lambda: self.store.load() if has_keys else None,
             self.log,
             lambda: time.time() + self.later_s,
         )
@@ -235,6 +236,22 @@ def test_joining_host_receives_several_rules_files_as_one(tmp_path: Path) -> Non
     data = Path(key_target_of(conf).settings.rules_file or "").read_bytes()
     rules = parse_rules(data, "rules.xml", None)[0]
     assert rules.process("shop", "db").addresses == ("alpha", "gamma", "@gpu")
+
+
+@pytest.mark.needs("fuse")
+def test_join_fails_while_the_rules_file_hangs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("supvisors.daemon.tasks.DISK_TIMEOUT_S", 0.1, raising=False)
+    rules = write(tmp_path / "nfs", "<root/>", "rules.xml")
+    director = Director(tmp_path, True, rules_file=str(rules))
+
+    async def scenario() -> None:
+        with hanging(rules.parent):
+            error = await director.join(director.admission.invite(1), director.host("gamma"))
+        assert "the disk does not respond" in error
+
+    run_scenario(director, scenario)
 
 
 def test_join_copies_keys_rules_and_options_and_leave_removes_them(tmp_path: Path) -> None:

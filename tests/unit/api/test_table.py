@@ -48,7 +48,13 @@ def test_all_interfaces_have_the_same_parameters(name: str) -> None:
 @pytest.mark.parametrize("name", SPECS)
 def test_handler_returns_the_result_type_of_its_row(name: str) -> None:
     declared = get_type_hints(handlers.COMMANDS[name])["return"]
-    wrappers = handlers.Immediate, handlers.Deferred, handlers.Computation, handlers.ForHttpServer
+    wrappers = (
+        handlers.Immediate,
+        handlers.Deferred,
+        handlers.Computation,
+        handlers.ForHttpServer,
+        handlers.FromDisk,
+    )
     for each in get_args(declared) if get_origin(declared) in (Union, UnionType) else [declared]:
         result = get_args(each)[0] if get_origin(each) in (*wrappers, handlers.Parallel) else each
         if each is handlers.Verified:

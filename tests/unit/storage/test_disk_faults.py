@@ -5,11 +5,9 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-import subprocess
-import threading
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, closing, contextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,6 +15,7 @@ from typing import Any
 import pytest
 import zmq
 
+from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.rules_source import RulesSource
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
@@ -24,6 +23,7 @@ from supvisors.bus.zmq import engine as engine_module
 from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.core.protocol.messages import Fence, RosterEntry
 from supvisors.core.protocol.records import NO_STORED_RULES
+from supvisors.daemon.disk_worker import DiskWorker
 from supvisors.daemon.log import Log
 from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.daemon.position_file import PositionFile
@@ -39,7 +39,7 @@ from supvisors.storage.background_save import BackgroundSaver
 from supvisors.storage.record_file import FENCES, StateFile
 from supvisors.web.hooks import store as store_module
 from supvisors.web.hooks.store import HookStore
-from tests.support.disks import Disk, mounted_disk
+from tests.support.disks import Disk, hanging, mounted_disk
 from tests.support.journal.harness import LARGE, JournalHarness, RecordingLog, now_ms, sources
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.ports import internal_port
@@ -288,24 +288,6 @@ def test_the_log_file_reports_how_many_lines_it_lost(
     assert (printed.out.count("info lost"), printed.err) == (3, "")
 
 
-@contextmanager
-def _hanging(path: Path) -> Iterator[None]:
-    """Cover a directory with a file system that has no server. Fail if the block waits for it."""
-    with open("/dev/fuse", "r+b", buffering=0) as device:
-        options = "fd=0,rootmode=40000,user_id=0,group_id=0"
-        command = ["mount", "-cin", "-t", "fuse", "-o", options, "none", str(path)]
-        subprocess.run(command, stdin=device, check=True)
-        rescue = threading.Timer(10, device.close)
-        rescue.start()
-        try:
-            yield
-            assert not device.closed, "the caller has waited for the disk"
-        finally:
-            rescue.cancel()
-            device.close()
-            subprocess.run(["umount", "-cil", path], check=True)
-
-
 @pytest.mark.needs("fuse")
 def test_host_is_added_without_waiting_for_a_key_store_that_hangs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -322,9 +304,10 @@ def test_host_is_added_without_waiting_for_a_key_store_that_hangs(
                 engine.poll()
                 return not engine.shared_warnings()
 
-            with _hanging(tmp_path):
+            with hanging(tmp_path):
                 engine.update_roster([entry])
                 assert not has_key()
+                assert engine.host_keys()
             await _until(has_key)
 
     asyncio.run(scenario())
@@ -338,5 +321,33 @@ def test_warnings_do_not_wait_for_a_rules_file_that_hangs(tmp_path: Path) -> Non
     rules = parse_rules(b"<root/>", path.name, None)[0]
     source = RulesSource(lambda: settings, rules, replace(NO_STORED_RULES, timestamp=1))
     warnings = wait_for(lambda: list(source.file_warnings()), "the file differs")
-    with _hanging(tmp_path):
+    with hanging(tmp_path):
         assert list(source.file_warnings()) == warnings
+
+
+@pytest.mark.needs("fuse")
+def test_rules_file_that_hangs_fails_only_the_command(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("supvisors.daemon.tasks.DISK_TIMEOUT_S", 0.1, raising=False)
+    path = tmp_path / "rules.xml"
+    settings = parse({"address_list": "<a>127.0.0.1", "rules_file": str(path)}, identifier="a")[0]
+    rules = parse_rules(b"<root/>", path.name, None)[0]
+    source = RulesSource(lambda: settings, rules, NO_STORED_RULES)
+    with hanging(tmp_path), pytest.raises(CommandRejectedError, match="disk does not respond"):
+        asyncio.run(source.check_local_file({}))
+
+
+@pytest.mark.needs("fuse")
+def test_timeouts_of_the_files_on_a_hanging_disk_do_not_add_up(tmp_path: Path) -> None:
+    savers = [BackgroundSaver(str(tmp_path / str(n)), FENCES, RecordingLog()) for n in range(6)]
+    workers = [DiskWorker("test") for _ in range(15)]
+    with hanging(tmp_path):
+        began_s = time.monotonic()
+        for worker in workers:
+            worker.run(lambda: os.path.exists(tmp_path / "file"))
+            worker.close()
+        for saver in savers:
+            saver.save(FENCED)
+        assert time.monotonic() - began_s < 2.5  # either kind alone would add up to 3 s
+    wait_for(lambda: all(saver.is_saved for saver in savers), "the records are saved")

@@ -22,6 +22,7 @@ from supvisors.agent.handlers.context import (
     Computation,
     Deferred,
     ForHttpServer,
+    FromDisk,
     Immediate,
     Parallel,
     Strategies,
@@ -37,6 +38,7 @@ __all__ = [
     "Computation",
     "Deferred",
     "ForHttpServer",
+    "FromDisk",
     "Immediate",
     "Parallel",
     "Strategies",
@@ -50,7 +52,7 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
 
     Returns:
         A JSON-serializable result, or an `Immediate`, `Deferred`, `Verified`, `Parallel`,
-        `Computation` or `ForHttpServer` that describes how to obtain it.
+        `Computation`, `FromDisk` or `ForHttpServer` that describes how to obtain it.
 
     Raises:
         CommandRejectedError: the command is unknown, has wrong parameters, or cannot be executed.

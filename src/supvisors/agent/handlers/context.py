@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, Protocol, TypeVar, overload
@@ -100,7 +100,7 @@ class RulesChecker(Protocol):
     def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate the content of a rules file."""
 
-    def check_local_file(self, processes: ProcessNames) -> CheckedRules:
+    async def check_local_file(self, processes: ProcessNames) -> CheckedRules:
         """Validate this host's rules files, which must not be older than the active rules."""
 
 
@@ -220,6 +220,13 @@ class Parallel(Generic[_Result_co]):
 
     parts: Mapping[str, _MakeInput]
     make_result: Callable[[Mapping[str, CommandRejectedError]], _Result_co]
+
+
+@dataclass(frozen=True, slots=True)
+class FromDisk(Generic[_Result_co]):
+    """Returned by a command handler that continues in `work`, because it must wait for a disk."""
+
+    work: Callable[[], Coroutine[None, None, _Result_co | Deferred[_Result_co]]]
 
 
 @dataclass(frozen=True, slots=True)

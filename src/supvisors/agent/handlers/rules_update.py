@@ -8,11 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.context import (
-    CheckedRules,
-    CommandContext,
-    Deferred,
-)
+from supvisors.agent.handlers.context import CheckedRules, CommandContext, Deferred, FromDisk
 from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
@@ -29,16 +25,25 @@ NAMES_MAX: Final = 10
 
 def apply_rules(
     context: CommandContext, text: str, file: str, dry_run: bool
-) -> RulesBody | Deferred[RulesBody]:
+) -> RulesBody | Deferred[RulesBody] | FromDisk[RulesBody]:
     """Store a text as the rules of all hosts, or this host's rules files if none is given."""
     checker = context.rules_checker
     assert checker is not None, "every agent has one"
     if text or file:
         source = file[-FILE_NAME_LENGTH_MAX:] or "rules.xml"
         checked = checker.check(text.encode(errors="surrogatepass"), source, _processes(context))
-    else:
-        checked = checker.check_local_file(_processes(context))
-        source = f"{checked.record.file} on {context.view.local}"
+        return _apply(context, checked, source, dry_run)
+
+    async def apply_local_file() -> RulesBody | Deferred[RulesBody]:
+        checked = await checker.check_local_file(_processes(context))
+        return _apply(context, checked, f"{checked.record.file} on {context.view.local}", dry_run)
+
+    return FromDisk(apply_local_file)
+
+
+def _apply(
+    context: CommandContext, checked: CheckedRules, source: str, dry_run: bool
+) -> RulesBody | Deferred[RulesBody]:
     kinds = {each.info.namespec: each.info.kind for each in context.view.infos}
     body = RulesBody(
         source=source,

@@ -78,6 +78,9 @@ class NatsEngine:
         """The URL of the connected server, or '' if there is none."""
         return self._connection.server
 
+    def host_keys(self) -> None:
+        """Return None, because hosts authenticate with NATS credentials."""
+
     def nats_health(self) -> NatsHealth:
         """Return the state of the connection and, on a connected director, of the streams."""
         replica_counts = self._store.replica_counts if self._store and self.server else {}

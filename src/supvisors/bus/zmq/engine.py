@@ -179,6 +179,11 @@ class ZmqEngine:
         elif gone:
             self.bus.rebind_publisher()
 
+    def host_keys(self) -> Keys | None:
+        """Return the stored keys, or the last known ones while the disk hangs."""
+        self._worker.refresh(self._sync_keys)
+        return self._stored_keys
+
     def _sync_keys(self) -> None:
         for name, (write, _) in list(self._unsaved_keys.items()):
             self._try_write(name, write)
