@@ -458,10 +458,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         until=_until(slot),
     )
     text = text.removesuffix(" ()") + _caveat(cluster, outcome)
-    text += _health_restarts(outcome) + _outdated_self_fence(slot)
-    for host in sorted({each.address for each in slot.live_runs}):
-        if cluster.host(host).is_stalled:
-            text += f". The supervisord on {host} does not respond"
+    text += _health_restarts(outcome) + _outdated_self_fence(slot) + _stall(cluster, slot)
     link = _broken_link_of(cluster, outcome)
     return f"{text}. Note that {link}" if link else text
 
@@ -531,6 +528,11 @@ def _broken_link_of(cluster: Cluster, outcome: Outcome) -> str:
     hosts = (run.address for run in outcome.slot.live_runs)
     is_awaited = outcome.status.reason is Reason.HOST_UNREACHABLE
     return broken_link(cluster, [outcome.status.subject] if is_awaited else hosts)
+
+
+def _stall(cluster: Cluster, slot: Slot) -> str:
+    hosts = sorted({run.address for run in slot.live_runs if cluster.host(run.address).is_stalled})
+    return "".join(f". The supervisord on {host} does not respond" for host in hosts)
 
 
 def _caveat(cluster: Cluster, outcome: Outcome) -> str:
