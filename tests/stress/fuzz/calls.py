@@ -73,6 +73,7 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "count": (0, 1),
     "rolling": (0, 0, 1, 2),
     "healthy_time": (0, 10),
+    "healthy_s": (0, 10),
     "step": ("apply", "try", "revert"),
     "here": (False, False, True),
     "seconds": (60,),
