@@ -98,6 +98,6 @@ def test_the_report_of_an_update_does_not_contain_the_secret(servers: tuple[Host
     host.supervisord.conf.write_text(host.supervisord.conf.read_text() + section)
     rpc = host.supervisord.rpc().supvisors
     rpc.update_groups("alpha", rpc.reread_configuration("alpha")["digest"])
-    (failure,) = wait_for(lambda: rpc.get_update("alpha")["failed"])
-    assert "added:added is FATAL" in failure
-    assert SECRET not in failure
+    failure = wait_for(lambda: rpc.get_update("alpha")["problem"])
+    assert "added:added failed to start" in failure
+    assert SECRET not in str(rpc.get_update("alpha"))
