@@ -22,7 +22,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -96,10 +96,15 @@ test-package-%: $(DEV) setup-net setup-package dist
 	  tests/release/package $(ARGS)
 
 # The package is built again only if it is missing or older than its sources.
-drill: $(DEV) setup-net setup-package  ## measure the outages of a real service on three failing hosts (needs root): ARGS="pause crash"
+setup-drill: $(DEV) setup-net setup-package
 	@newer=$$(find src packaging requirements.lock -type f ! -name '*.pyc' \
 	  -newer dist/supvisors-ng_*.deb 2>&1); test -z "$$newer" || $(MAKE) --no-print-directory deb
+
+drill: setup-drill  ## measure the outages of a real service on three failing hosts (needs root): ARGS="pause crash"
 	@$(BIN)/python -m tests.release.drill $(ARGS)
+
+drill-deploy: setup-drill  ## count the failed requests during good and broken deployments (needs root; four minutes)
+	@$(BIN)/python -m tests.release.drill.deploy
 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)

@@ -87,7 +87,8 @@ nav:
           - Use the web UI: docs/web-ui.md
           - Watch in a terminal: docs/top.md
           - Reach the web UI from another machine: docs/http-server.md
-          - Deploy changes and reboot hosts: docs/operations.md
+          - Deploy and roll back: docs/deploy.md
+          - Change options and reboot hosts: docs/operations.md
           - Back up and restore: docs/backups.md
           - Troubleshoot: docs/troubleshooting.md
       - Grow:

@@ -6,10 +6,8 @@ is spent waiting. The tests therefore depend on their order.
 
 from __future__ import annotations
 
-import importlib.metadata
 import io
 import re
-import sysconfig
 import tarfile
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -22,7 +20,7 @@ import pytest
 
 from tests.release.drill.events import freeze
 from tests.release.drill.observer import status_of, supervised_pids
-from tests.support.debian.debian_root import debian_root
+from tests.support.debian.checkout import form_cluster, recipes_root
 from tests.support.debian.hosts import Host, debian_hosts
 from tests.support.debian.pages import run_page, sections
 from tests.support.live.harness import alive, wait_for
@@ -35,7 +33,6 @@ Hosts = Mapping[str, Host]
 
 PAGE = (ROOT / "docs/recipes.md").read_text()
 INTRODUCTION, *RECIPES = sections(PAGE).values()
-PACKAGES = " ".join(re.findall(r"^apt install -y (.+)$", PAGE, re.M)).split()
 FILE_BLOCK = re.compile(r"^```(?!sh)\w+\n(.*?)^```$", re.M | re.S)
 #: The slowest recovery, that of a hung Celery worker, takes about four minutes.
 RECOVERY_S = 600.0
@@ -78,15 +75,6 @@ key-load-delay 100000
 loading-process-events-interval-bytes 1024
 END
 """
-#: Links Supvisors to Debian's Supervisor as the package does, which would take a minute to build.
-INSTALL = """
-python3 -m venv --without-pip --system-site-packages /opt/supvisors
-cd /opt/supvisors/lib/python3*/site-packages
-tar -x --no-same-owner
-ln -s $PWD/supvisors /usr/lib/python3/dist-packages/
-printf '#!/bin/sh\nexec /opt/supvisors/bin/python -P -m supvisors.cli "$@"' >/usr/bin/supvisors
-chmod +x /usr/bin/supvisors
-"""
 
 
 def concurrently(function: Callable[[T], object], items: Iterable[T]) -> None:
@@ -95,26 +83,6 @@ def concurrently(function: Callable[[T], object], items: Iterable[T]) -> None:
         calls = [pool.submit(function, item) for item in items]
     if errors := [error for call in calls if (error := call.exception())]:
         raise BaseExceptionGroup(f"{len(errors)} of {len(calls)} failed", errors)
-
-
-def checkout_with_libraries() -> bytes:
-    """Return a tar archive of src/supvisors and its installed dependencies, except Supervisor."""
-    locked = re.findall(r"^([\w-]+)==", (ROOT / "requirements.lock").read_text(), re.M)
-    # With Supervisor 4.2, sys.path also has the copies of libraries that setuptools contains.
-    installed = sysconfig.get_path("purelib")
-    entries = {
-        file.parts[0]
-        for name in {*locked, "supvisors-ng"} - {"supervisor"}
-        for library in importlib.metadata.distributions(name=name, path=[installed])
-        for file in library.files or ()
-        if file.parts[0] not in ("..", "__pycache__")
-    }
-    archive = io.BytesIO()
-    with tarfile.open(fileobj=archive, mode="w") as tar:
-        tar.add(ROOT / "src/supvisors", "supvisors")
-        for entry in entries:
-            tar.add(Path(installed, entry), entry)
-    return archive.getvalue()
 
 
 def follow_recipes(host: Host) -> None:
@@ -129,17 +97,10 @@ def follow_recipes(host: Host) -> None:
 
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
-    root = debian_root("recipes", sorted([*PACKAGES, "supervisor"]))
     directory = tmp_path_factory.mktemp("recipes")
-    with debian_hosts(directory, ("alpha", "beta", "gamma"), root=root) as hosts:
+    with debian_hosts(directory, ("alpha", "beta", "gamma"), root=recipes_root()) as hosts:
         alpha = hosts["alpha"]
-        archive = checkout_with_libraries()
-        for host in hosts.values():
-            host.run(INSTALL, stdin=archive)
-            host.wait_for("supervisorctl pid")
-        alpha.run("supvisors init --reload --yes")
-        for name in "beta", "gamma":
-            alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
+        form_cluster(hosts)
         alpha.run(DATA)
         concurrently(follow_recipes, hosts.values())
         run_page(alpha, INTRODUCTION)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -118,15 +118,20 @@ class DrillCluster:
         shutil.copy(self._shared / "audit.db", directory)
 
 
-def _install(host: Host) -> None:
+def install_shop(host: Host, files: Iterable[Path]) -> None:
+    """Install the Debian package, and the files of a service with its `supervisor.conf`."""
     host.run("systemctl disable --now nginx redis-server")
-    for file in (*filter(Path.is_file, SHOP.iterdir()), *EXAMPLES):
+    for file in files:
         host.write(f"/srv/shop/{file.name}", file.read_bytes())
     host.write("supvisors-ng.deb", built_package().read_bytes())
     host.run("cp /srv/shop/supervisor.conf /etc/supervisor/conf.d/shop.conf")
     host.run("apt install -y ./supvisors-ng.deb")
-    host.run("systemctl enable --now /srv/shop/panel.service")
     host.wait_for("supervisorctl pid")
+
+
+def _install(host: Host) -> None:
+    install_shop(host, (*filter(Path.is_file, SHOP.iterdir()), *EXAMPLES))
+    host.run("systemctl enable --now /srv/shop/panel.service")
 
 
 def _use_fast_setting(first: Host) -> None:
