@@ -159,7 +159,7 @@ def _update_error(outcome: Outcome) -> CommandError:
     if outcome.reverted:
         facts.append(f"was reverted on {all_hosts.names(outcome.reverted)}")
         fix = (
-            "your files, code and data were not changed, so a restart of supervisord would load "
+            "your files, code and data were not reverted, so a restart of supervisord would load "
             "the failed release. Restore the files, or correct them and repeat the update"
         )
     if outcome.left:
