@@ -213,3 +213,7 @@ def _records(data: bytes, header: str) -> Iterator[tuple[int, bytes]]:
         length, kind = struct.unpack_from(header, data)
         yield kind, data[struct.calcsize(header) : length]
         data = data[(length + 3) & ~3 :]
+
+
+if __name__ == "__main__":
+    main()

@@ -62,7 +62,7 @@ ALLOWED = {
     "rules": _allow(
         "domain config",
         "lxml",
-        PURE | {"glob", "graphlib", "hashlib", "os", "pathlib", "urllib"},
+        PURE | {"glob", "graphlib", "hashlib", "os", "pathlib", "shlex", "urllib"},
     ),
     "core.protocol": _core(""),
     "core.protocol.limits": _allow("domain", "msgspec", PURE),
@@ -132,7 +132,8 @@ ALLOWED = {
         "msgspec",
     ),
     "plugin": _allow(
-        "api.roles api.table domain.notice domain.runs files text supervision", "supervisor"
+        "api.roles api.table domain.notice domain.runs domain.sections files text supervision",
+        "supervisor",
     ),
     "supervisorctl": _allow("api.table files text", "supervisor"),
     "supvisorsctl": _allow("supervisorctl", "supervisor"),

@@ -34,6 +34,7 @@ from supvisors.agent.own_machine import OwnMachine
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.router import Router
 from supvisors.agent.rules_source import RulesSource
+from supvisors.agent.section_rules import SectionWatch
 from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.supervisord_watch import SupervisordWatch
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
@@ -198,12 +199,13 @@ class Agent:
         self._commands = CommandRunner(
             self._command_context, self.handle, self._control_socket.call_http_server, records
         )
+        self._sections = SectionWatch(settings.local.name, self._commands.run)
         self._watch = SupervisordWatch(settings.local.name, hello, link, core, log)
         self._actions = LocalActions(
             self._watch,
             self.handle,
             LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read,
-            HostMaintenance(hello).perform,
+            HostMaintenance(hello, is_member=settings.is_member).perform,
             lambda count: check_director(config.settings, peers.engine.host_keys(), count, log),
             partial(renew_guards, os.path.dirname(hello.pid_table_path), hello.boot),
             log,
@@ -476,6 +478,8 @@ class Agent:
             self._events.availability.observe(wall_ms, {})
         valid_s = settings.tick_period_s + TICK_DELAY_MAX_S
         self._events.availability.tick(wall_ms, round(1000 * valid_s))
+        if self._rules.is_director(self._name()):
+            self._sections.adopt(self._link.status.loaded_sections, self._rules.sections)
         machine = self._machine.describe(settings)
         warnings = self._host_warnings()
         stall, ended = self._watch.poll()
@@ -520,6 +524,11 @@ class Agent:
             *found,
             *(self._table_writer.warnings() if self._table_writer is not None else ()),
             *self._rules.file_warnings(),
+            *self._sections.warnings(
+                self._link.status.written,
+                self._rules.sections,
+                is_director=self._rules.is_director(self._name()),
+            ),
             *self._alarm_saver.warnings(),
             *self._guard.warnings(),
             *self._role_warnings(),
@@ -527,7 +536,7 @@ class Agent:
             *self._peers.host_warnings(),
             *self._router.host_warnings(),
             *self._control_socket.warnings,
-            *self._link.warnings,
+            *self._link.status.warnings,
             *(self._checks.warnings() if self._checks is not None else ()),
             *(self._state_lock.warnings() if self._state_lock is not None else ()),
         )

@@ -43,7 +43,8 @@ class HostMaintenance:
         hello: the first frame from supervisord, with the options that this agent uses.
     """
 
-    def __init__(self, hello: HelloFrame) -> None:
+    def __init__(self, hello: HelloFrame, *, is_member: bool = False) -> None:
+        self._is_member = is_member
         self._hello = hello
         self._check: asyncio.Task[DoneFrame] | None = None
 
@@ -83,7 +84,8 @@ class HostMaintenance:
             notes.append(
                 f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
-        return msgspec.convert({**read, "notes": notes}, RereadBody)
+        rules = "" if self._is_member else read["rules"]  # they would be ignored
+        return msgspec.convert({**read, "notes": notes, "rules": rules}, RereadBody)
 
 
 def versions(hello: HelloFrame, package: str, supervisor_package: str) -> VersionsBody:

@@ -7,11 +7,15 @@ import os
 import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+
+import msgspec
 
 from supvisors.agent.handlers import CommandRejectedError
 from supvisors.agent.handlers.context import CheckedRules, ProcessNames
 from supvisors.agent.handlers.rules_update import FILE_NAME_LENGTH_MAX
+from supvisors.agent.section_rules import StoredSections
 from supvisors.config import ConfigError, Settings
 from supvisors.core.protocol.records import NO_STORED_RULES, RulesRecord
 from supvisors.core.rulebook import RuleBook
@@ -20,8 +24,17 @@ from supvisors.daemon.tasks import read_in_thread
 from supvisors.domain.model import ApplicationRule, ExtraArgs, ProcessRule, Topology
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import GroupRule
-from supvisors.rules import ClusterRules, find_files, parse_files, read_configured_files, read_file
+from supvisors.domain.sections import GroupSections
+from supvisors.rules import (
+    NO_XML,
+    ClusterRules,
+    find_files,
+    parse_files,
+    read_configured_files,
+    read_file,
+)
 from supvisors.rules.changes import changes
+from supvisors.rules.diagnostics import file_of
 from supvisors.rules.lint import unmatched_programs
 from supvisors.rules.self_fence import auto_s
 from supvisors.rules.table import BYTES_MAX
@@ -34,6 +47,12 @@ def text_of(record: RulesRecord) -> bytes:
         return zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
     except (zlib.error, ValueError):
         return b""
+
+
+def _sections_of(record: RulesRecord) -> StoredSections:
+    with suppress(ValueError):
+        return StoredSections.decode(record.sections)
+    return StoredSections()
 
 
 @dataclass(frozen=True)
@@ -91,6 +110,7 @@ class RulesSource:
         self._settings = settings
         self._file_rules = file_rules
         self.stored = stored
+        self.sections = _sections_of(stored)
         self._edited_after_ns = stored.applied_ns
         self._parsed: tuple[RulesRecord, ClusterRules | None] = (NO_STORED_RULES, None)
         #: The inodes and change times of the local files, and their digest or None if invalid.
@@ -101,13 +121,16 @@ class RulesSource:
     def set_stored(self, stored: RulesRecord) -> None:
         """Record the cluster-wide rules that are now active on this host."""
         self.stored = stored
+        self.sections = _sections_of(stored)
+        self._file_digest = [], self._file_digest[1]  # it depends on the sections
         # The local clock may be behind that of the host on which the rules were applied.
         self._edited_after_ns = min(stored.applied_ns, time.time_ns())
 
     def parse(self, record: RulesRecord) -> ClusterRules | None:
         """Parse the rules file that is stored in `record`; return None if it is invalid."""
-        if record.data != self._parsed[0].data:
-            rules = _parse_or_none({record.file: text_of(record)}, None, None)
+        if (record.data, record.sections) != (self._parsed[0].data, self._parsed[0].sections):
+            files = {record.file: text_of(record)}
+            rules = _parse_or_none(files, None, None, _sections_of(record).groups)
             self._parsed = record, rules and replace(rules, auto_fence_s=auto_s(self._settings()))
         return self._parsed[1]
 
@@ -137,11 +160,49 @@ class RulesSource:
 
     def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate a rules file for this cluster, and compare it with the active rules."""
-        return self._check({file: text}, processes)
+        return self._check({file: text}, self.sections, processes)
 
-    def _check(self, files: Mapping[str, bytes], processes: ProcessNames) -> CheckedRules:
+    def check_sections(
+        self, step: str, hosts: Mapping[str, str], processes: ProcessNames
+    ) -> CheckedRules | None:
+        """Validate the rules after a step of `update_rules`; return None if nothing changes."""
+        written = {
+            host: msgspec.json.decode(text, type=GroupSections)
+            for host, text in hosts.items()
+            if self.is_director(host)
+        }
+        directors = filter(self.is_director, (each.name for each in self._settings().addresses))
+        sections = self.sections.after(step, written, has_all_directors={*directors} <= {*written})
+        if sections == self.sections:
+            return None
+        changed = {n: s[0].kinds for n, s in self.sections.differing(sections.groups).items() if s}
+        active = self._active()
+        files = {active.file: active.text} if active.text else NO_XML
+        checked = self._check(files, sections, {**processes, **{n: [*changed[n]] for n in changed}})
+        return replace(
+            checked,
+            record=replace(checked.record, applied_ns=self.stored.applied_ns),
+            kinds={f"{g}:{name}": kind for g in changed for name, kind in changed[g].items()},
+        )
+
+    def source_of(self, application: str) -> str:
+        """Return the file and line of an application's rules, or '' if it has none."""
+        rules = self._active()
+        managed = rules.application_of(application)
+        return f"{file_of(managed.line, rules.file)}:{managed.line:d}" if managed else ""
+
+    def is_director(self, host: str) -> bool:
+        """Return whether a host's files may change the rules."""
+        directors = self._settings().directors
+        return not directors or host in directors
+
+    def _check(
+        self, files: Mapping[str, bytes], sections: StoredSections, processes: ProcessNames
+    ) -> CheckedRules:
         try:
-            rules, warnings = parse_files(files, self._host_names(), self._settings())
+            rules, warnings = parse_files(
+                files, self._host_names(), self._settings(), sections=sections.groups
+            )
             found = validate_rules(rules, self._settings(), processes)
             warnings += (*found.warnings, *unmatched_programs(rules, processes))
             if found.problems:
@@ -149,12 +210,20 @@ class RulesSource:
         except ConfigError as error:
             problem = f"the rules were not changed, because they are invalid: {error}"
             raise CommandRejectedError("INCORRECT_PARAMETERS", problem) from error
+        if sections.groups and len(rules.text) + len(msgspec.json.encode(sections)) > BYTES_MAX:
+            problem = f"the rules are larger than {BYTES_MAX} bytes. Hint: use patterns in XML"
+            raise CommandRejectedError("INCORRECT_PARAMETERS", problem)
         data = base64.b64encode(zlib.compress(rules.text)).decode()
         name = rules.file[-FILE_NAME_LENGTH_MAX:]
-        record = RulesRecord(0, data, rules.digest, name, time.time_ns())
+        record = RulesRecord(0, data, rules.digest, name, time.time_ns(), sections.encode())
         active = self._active()
         return CheckedRules(
-            record, rules, active.digest, list(changes(active, rules)), list(map(str, warnings))
+            record,
+            rules,
+            active.digest,
+            list(changes(active, rules)),
+            list(map(str, warnings)),
+            self.stored.timestamp,
         )
 
     async def check_local_file(self, processes: ProcessNames) -> CheckedRules:
@@ -172,7 +241,7 @@ class RulesSource:
         except (ConfigError, OSError) as error:
             problem = f"the rules were not changed, because {host} cannot read them: {error}"
             raise CommandRejectedError("FAILED", problem) from error
-        checked = self._check(files, processes)
+        checked = self._check(files, self.sections, processes)
         if checked.record.digest != checked.previous_digest and changed_ns < self._edited_after_ns:
             problem = (
                 f"the rules were not changed, because {' '.join(files)} on {host} is older than "
@@ -227,7 +296,7 @@ class RulesSource:
             is_edited = any(ns >= self._edited_after_ns for _, ns in version)
             if is_edited and version != self._file_digest[0]:
                 files = {path: read_file(path) for path in paths}
-                rules = _parse_or_none(files, settings.rule_names, settings)
+                rules = _parse_or_none(files, settings.rule_names, settings, self.sections.groups)
                 self._file_digest = version, rules.digest if rules is not None else None
         except OSError:
             is_edited = False  # deleting the file is a valid way to use only the stored rules
@@ -263,9 +332,12 @@ def _read_local_files(settings: Settings) -> tuple[dict[str, bytes], int]:
 
 
 def _parse_or_none(
-    files: Mapping[str, bytes], addresses: Sequence[str] | None, settings: Settings | None
+    files: Mapping[str, bytes],
+    addresses: Sequence[str] | None,
+    settings: Settings | None,
+    sections: GroupSections,
 ) -> ClusterRules | None:
     try:
-        return parse_files(files, addresses, settings)[0]
+        return parse_files(files, addresses, settings, sections=sections)[0]
     except ConfigError:
         return None

@@ -33,6 +33,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ProcessCause, ProgramKind, ProgramReport
+from supvisors.domain.sections import GroupSections
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 4
@@ -222,9 +223,20 @@ class DoneFrame(msgspec.Struct, tag="done"):
 
 
 class WarningsFrame(msgspec.Struct, tag="warnings"):
-    """The plugin's current warnings, which replace the previous ones."""
+    """The plugin's current warnings and rule options, which replace the previous ones.
+
+    Attributes:
+        written: the options of supervisord's groups, as of its last reading of the files.
+        loaded: the groups that had `failover` when they were loaded.
+    """
 
     warnings: tuple[Notice, ...]
+    written: GroupSections = {}
+    loaded: tuple[str, ...] = ()
+
+    @property
+    def loaded_sections(self) -> GroupSections:
+        return {name: self.written[name] for name in self.loaded if self.written.get(name)}
 
 
 class ReopenLogFrame(msgspec.Struct, tag="reopen_log"):

@@ -38,7 +38,6 @@ from supvisors.agent.tap_frames import (
 from supvisors.core.protocol.inputs import ProcessListLoaded, TapRecord
 from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import READ_SLICE_S
-from supvisors.domain.notice import Notice
 from supvisors.domain.runs import Instructions, ProcessCause, RunCommand
 from supvisors.supervision.run_directory import locate
 
@@ -117,7 +116,7 @@ class TapLink:
         on_gone: Callable[[], None],
         is_exiting: Callable[[], bool] = lambda: False,
     ) -> None:
-        self.warnings: tuple[Notice, ...] = ()
+        self.status = WarningsFrame(())
         self.on_trigger: Callable[[str], None] = lambda _namespec: None
         self.responded_ns = 0
         self._silent_heartbeats = 0
@@ -360,7 +359,7 @@ class TapLink:
             if self._handle is not None and self._next_call is None:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
-            self.warnings = command.warnings
+            self.status = command
         elif isinstance(command, ReopenLogFrame):
             self._log.reopen()
         elif isinstance(command, TriggerFrame):
@@ -437,7 +436,7 @@ class TapLink:
         self._backlog.clear()
         self._commands = None
         self._is_open = False
-        self.warnings = ()
+        self.status = WarningsFrame(())
         for transport in transports:
             transport.abort()
         self._silent_heartbeats = 0

@@ -364,10 +364,11 @@ class ProcessRuleBody(_RuleBody):
 
 
 class NamedApplicationRule(ApplicationRuleBody):
-    """The name and the rules of an application."""
+    """The name and the rules of an application. `source` is their file and line, or empty."""
 
     application_name: str
     managed: bool
+    source: str
 
 
 class NamedProcessRule(ProcessRuleBody):
@@ -648,7 +649,7 @@ class RereadBody(TypedDict):
     `restarts`, `stops` and `new` name the processes that it would restart, stop and add. Among the
     `restarts`, `jobs` are init jobs, and `failing` do not work now. `active` means that a process
     of these groups runs on the host, and `unfinished` that an earlier update was not completed.
-    `notes` lists changes that need a manual step.
+    `notes` lists changes that need a manual step. `rules` is the host's input for `update_rules`.
     """
 
     added: list[str]
@@ -661,6 +662,7 @@ class RereadBody(TypedDict):
     failing: list[str]
     active: bool
     unfinished: bool
+    rules: str
     notes: list[str]
     digest: str
 

@@ -236,6 +236,15 @@ _STEP = Parameter(
     "and `finish` ends the trial.",
     "apply",
 )
+_RULES_STEP = Parameter(
+    "step",
+    str,
+    "`preview`, `apply`, `resume` to continue an unfinished update, `revert` to undo the last one, "
+    "or `adopt` to add only new groups.",
+)
+_SECTIONS = Parameter(
+    "text", str, "A JSON object with the `rules` of `reread_configuration`, by host.", "{}"
+)
 _TEXT = Parameter(
     "text", str, "The content of a rules file. The default is the configured file.", ""
 )
@@ -295,6 +304,9 @@ _ROWS: Final = (
     CommandSpec("apply_rules", _ADMIN, "POST /rules/apply",
                 "Install a rules file on all hosts, by default the configured one.",
                 (_TEXT, _RULES_FILE, _DRY_RUN), results.RulesBody, takes_file=True, is_slow=True),
+    CommandSpec("update_rules", _ADMIN, "POST /rules/update",
+                "Store the rule options from the directors' Supervisor files, for an update.",
+                (_RULES_STEP, _SECTIONS), results.RulesBody, takes_file=True, is_slow=True),
     CommandSpec("get_backup", _ADMIN, "GET /backup",
                 "Return the text of a backup of the cluster's state, without secrets.", (), str),
     CommandSpec("restore_backup", _ADMIN, "POST /backup/restore",

@@ -82,6 +82,10 @@ class CommandMethods:
             "results.RulesBody", self._call("apply_rules", text, file, dry_run, is_slow=True)
         )
 
+    def update_rules(self, step: str, text: str = "{}") -> results.RulesBody:
+        """Store the rule options from the directors' Supervisor files, for an update."""
+        return cast("results.RulesBody", self._call("update_rules", step, text, is_slow=True))
+
     def get_backup(self) -> str:
         """Return the text of a backup of the cluster's state, without secrets."""
         return cast("str", self._call("get_backup"))
@@ -486,6 +490,7 @@ class AsyncCommandMethods:
     conciliate = _async(CommandMethods.conciliate)
     invite = _async(CommandMethods.invite)
     apply_rules = _async(CommandMethods.apply_rules)
+    update_rules = _async(CommandMethods.update_rules)
     get_backup = _async(CommandMethods.get_backup)
     restore_backup = _async(CommandMethods.restore_backup)
     restart = _async(CommandMethods.restart)

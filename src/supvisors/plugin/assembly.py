@@ -25,6 +25,7 @@ from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import register_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
+from supvisors.plugin.rule_sections import sections_of
 from supvisors.plugin.runtime_directory import RuntimeDirectory
 from supvisors.plugin.stale_descriptors import unregister_stale_descriptors
 from supvisors.plugin.tap.orphans import Takeover
@@ -201,6 +202,15 @@ class Assembly:
         update = self._update and self._guard.wrap(self._update.warning, None)()
         return [asdict(problem) for problem in (*problems, update) if problem]
 
+    def _rule_sections(self) -> dict[str, Any]:
+        """Return the fields `written` and `loaded` of a `WarningsFrame`."""
+        groups = self._supervisord.process_groups
+        written = self._supervisord.options.supvisors_sections
+        return {
+            "written": {name: each for name, each in written.items() if name in groups},
+            "loaded": [name for name, group in groups.items() if sections_of(group.config)],
+        }
+
     def _forward_log_reopening(self) -> None:
         """Make the agent reopen its log whenever supervisord does.
 
@@ -313,7 +323,7 @@ class Assembly:
             case "beat":
                 self._heartbeat_s = monotonic_ns() / 1e9
                 self._repair_files()
-                commands.send_warnings(self._warnings())
+                commands.send_warnings(self._warnings(), self._rule_sections())
             case "answer":
                 self.calls.handle_response(line)
             case "refused":

@@ -27,6 +27,7 @@ from supervisor.datatypes import TRUTHY_STRINGS, name_to_uid
 from supervisor.options import ProcessConfig, ServerOptions
 
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.rule_sections import ADDRESS_SECTION, attach_sections, sections_of
 from supvisors.supervision.run_directory import (
     CONTROL_SOCKET_NAME,
     CONTROL_SOCKET_VARIABLE,
@@ -423,8 +424,16 @@ def _shield_interpreter(options: Any, groups: list[Any]) -> None:
     shared = options.configroot.supervisord.environment
     own = {n: os.environ.get(n, "") for n in shared if n.startswith(INTERPRETER_VARIABLES)}
     for config in (config for group in groups for config in group.process_configs):
-        if TAP_VARIABLE in config.environment or HTTP_VARIABLE in config.environment:
+        is_address = section_of(config) == ADDRESS_SECTION
+        if TAP_VARIABLE in config.environment or HTTP_VARIABLE in config.environment or is_address:
             config.environment = own | config.environment
+
+
+def _read_rule_options(options: Any, parser: Any, groups: list[Any]) -> None:
+    options.supvisors_sections = {}
+    if loads_plugin(parser):
+        attach_sections(options, parser, groups, PYTHON_COMMAND)
+        options.supvisors_sections = {group.name: sections_of(group) for group in groups}
 
 
 def _final_uid(options: Any) -> int:
@@ -441,8 +450,8 @@ def install(guard: Guard) -> None:
 
     Supervisor reads `[rpcinterface:…]`, and so imports the plugin, before it creates its program
     groups. The hook therefore runs at startup and for every `reread` and `reload`. It stores the
-    `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, and those of the
-    checks in `supvisors_checks`.
+    `ExpandedOptions` in the attribute `supvisors` of the `ServerOptions` instance, those of the
+    checks in `supvisors_checks`, and the `GroupSections` in `supvisors_sections`.
     """
     original: Callable[..., Any] = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):
@@ -474,12 +483,11 @@ def install(guard: Guard) -> None:
         if has_http_program:
             add_http_program(parser, collect_http_options(*source))
 
-    guarded = guard.wrap(prepare, None)
-
     @functools.wraps(original)
     def process_groups_from_parser(self: Any, parser: Any) -> Any:
-        guarded(self, parser)
+        guard.wrap(prepare, None)(self, parser)
         groups = original(self, parser)
+        guard.wrap(_read_rule_options, None)(self, parser, groups)
         guard.wrap(_shield_interpreter, None)(self, groups)
         return groups
 

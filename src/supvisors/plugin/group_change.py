@@ -12,7 +12,8 @@ from supervisor.options import ProcessGroupConfig
 
 from supvisors.domain.runs import ACTIVE_PHASES, BY_UPDATE, Phase
 from supvisors.plugin.agent_program import is_own_program
-from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
+from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE, section_of
+from supvisors.plugin.rule_sections import sections_of
 from supvisors.plugin.stop_order import application_order, next_to_stop
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_in
 from supvisors.plugin.tap.run_control import RunControl
@@ -106,6 +107,17 @@ class GroupChange:
         """The init jobs that run again on this host."""
         return [h for h in self.restarted if self._tracker.instruction(h.namespec).is_init_job]
 
+    @property
+    def with_other_checks(self) -> list[ProcessHooks]:
+        """The outdated processes whose section has other health checks in the new definition."""
+
+        def checks(group: Any, hooks: ProcessHooks) -> dict[str, str]:
+            header = section_of(hooks.process.config)
+            options = next((s.options for s in sections_of(group) if s.header == header), {})
+            return {name: options[name][0] for name in ("readiness", "liveness") if name in options}
+
+        return [h for h in self.outdated if checks(self.old, h) != checks(self.new, h)]
+
     def _starts_again(self, hooks: ProcessHooks) -> bool:
         name = hooks.namespec
         instruction = self._tracker.instruction(name)
@@ -122,7 +134,7 @@ class GroupChange:
             return True
         if instruction.is_sequenced and phase is Phase.COMPLETED:
             return True
-        has_failover = self._tracker.conditions.has_failover(name)
+        has_failover = self._tracker.conditions.has_failover(name) or sections_of(self.new)
         return bool(self.configs[hooks.name].autostart) and not has_failover
 
     # --- the change ------------------------------------------------------------------------

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import copy
 import hmac
+import json
 import secrets
 import time
 from collections.abc import Callable, Iterable
@@ -92,6 +93,7 @@ class GroupUpdate:
         self._state = "finished"
         self._announced: list[GroupChange] = []
         self._announced_digest = ""
+        self._has_other_rules = False
         self._applied_digest = ""
         self._requested_s = 0.0
         self._unsettled_s = 0.0
@@ -115,6 +117,7 @@ class GroupUpdate:
             "active": not all(hooks.is_stopped for hooks in members),
             "unfinished": self._state == "unfinished",
             "digest": self._digest(changes),
+            "rules": json.dumps(self._supervisord.options.supvisors_sections),
             "spared": [each.name for each in found if each.has_agent],
             "options": self._supervisord.options.supvisors.effective,
         }
@@ -137,6 +140,7 @@ class GroupUpdate:
             self._revert()
         elif not self._update.batches:
             self._update = _Update(Trial(self._tracker))
+            self._has_other_rules = False
             self._state = "reverted" if self._state == "reverted" else "finished"
         self._report_stages()
         return self.progress()
@@ -239,6 +243,7 @@ class GroupUpdate:
         finally:
             pause_s = 100 * (time.monotonic() - began_s)  # at most 1% of supervisord's time
             self._next_comparison_s = began_s + max(pause_s, COMPARE_PERIOD_S)
+        self._supervisord.options.supvisors_sections = options.supvisors_sections
         written = {each.name: each for each in configs}
         return all(written.get(name) == self._loaded_config(name) for name in names)
 
@@ -251,6 +256,7 @@ class GroupUpdate:
     def _announce(self, digest: str) -> None:
         self._announced = self._read_previewed(digest)
         self._announced_digest = digest
+        self._has_other_rules = True
         if self._state != "unfinished":
             self._update = _Update(Trial(self._tracker))
         self._state = "unfinished"
@@ -331,7 +337,19 @@ class GroupUpdate:
         }
         if self._state == "reverted":  # what the update has removed is about to return
             names[UpdateStage.REPLACEMENT] += (n for each in update.waiting for n in each.added)
+        self._tracker.health.suspend_checks(_names([self._misjudged()]))
         self._tracker.programs.set_stages({n: stage for stage in names for n in names[stage]})
+
+    def _misjudged(self) -> list[ProcessHooks]:
+        """Return the processes whose checks in the cluster's rules belong to another release.
+
+        The command changes the rules before the first host, and restores them if it reverts.
+        """
+        changes = self._announced if self._has_other_rules and self._state != "finished" else []
+        found = [(each, hooks) for each in changes for hooks in each.with_other_checks]
+        if self._state == "reverted":
+            return [hooks for _, hooks in found]
+        return [h for each, h in found if each.group.processes.get(h.name) is h.process]
 
     # --- supervisord's loop ----------------------------------------------------------------
 

@@ -9,7 +9,7 @@ from supervisor.datatypes import RestartUnconditionally
 
 from supvisors.domain.runs import ProgramKind
 
-_FLOATING_IP: Final = re.compile(r"""(^|[\s/'"])supvisors-ip['"]?\s""")
+_FLOATING_IP: Final = re.compile(r"""(^|[\s/'"])supvisors(-|\.floating_)ip['"]?\s""")
 
 
 def kind_of(config: Any) -> ProgramKind:

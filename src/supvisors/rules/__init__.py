@@ -1,4 +1,4 @@
-"""Parses the XML rules files into an immutable `ClusterRules`.
+"""Parses the XML rules files and Supervisor's rule options into an immutable `ClusterRules`.
 
 Invalid input raises a single `ConfigError` that lists all errors, each with its file, line,
 element, value and a hint (docs/internals/semantics.md, section 9).
@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.config import ConfigError, ConfigProblem, Settings, Where
+from supvisors.domain.sections import NO_SECTIONS, GroupSections
 from supvisors.rules.cluster_rules import ClusterRules
 from supvisors.rules.diagnostics import Diagnostics, in_file_order
 from supvisors.rules.lint import lint_rules
@@ -20,6 +21,7 @@ from supvisors.rules.self_fence import auto_s
 from supvisors.rules.table import BYTES_MAX
 
 __all__ = [
+    "NO_XML",
     "ClusterRules",
     "combine_files",
     "find_files",
@@ -30,6 +32,8 @@ __all__ = [
     "read_file",
 ]
 
+#: Stands for the rules files of a cluster that has none.
+NO_XML: Final = {"no rules file": b"<root/>"}
 _SCHEMA_HINT: Final = "Correct the element so that it matches the schema rules.xsd"
 
 
@@ -95,6 +99,7 @@ def parse_files(
     addresses: Sequence[str] | None,
     settings: Settings | None = None,
     more_errors: Callable[[ClusterRules], Iterable[ConfigProblem]] = lambda _: (),
+    sections: GroupSections = NO_SECTIONS,
 ) -> tuple[ClusterRules, tuple[ConfigProblem, ...]]:
     """Parse one or more files as one set of rules, and return the rules and any warnings.
 
@@ -105,6 +110,7 @@ def parse_files(
             timeouts for the `self_fence` `auto`.
         more_errors: if the files have errors, it examines their valid part, so that the caller's
             own errors are reported in the same run.
+        sections: further rules from Supervisor's files. They are not part of `ClusterRules.text`.
 
     Raises:
         ConfigError: with all errors, sorted by file and line.
@@ -112,6 +118,7 @@ def parse_files(
     # Imported here, so that an agent without rules does not load the XML parser.
     from supvisors.rules import reader, rule_set
     from supvisors.rules.resolve import check_references, resolve
+    from supvisors.rules.sections import application_element
 
     name = ", ".join(files)
     diagnostics = Diagnostics(name)
@@ -124,7 +131,9 @@ def parse_files(
             root = rule_set.combine(others, None, None, diagnostics).root
             resolve(reader.read(root, None, diagnostics), name, diagnostics)
         raise ConfigError(in_file_order((*error.problems, *diagnostics.problems))) from error
-    declarations = reader.read(combined.root, addresses, diagnostics)
+    more = (application_element(*each, diagnostics) for each in sections.items() if each[1])
+    root = replace(combined.root, children=(*combined.root.children, *more))
+    declarations = reader.read(root, addresses, diagnostics)
     check_references(declarations, diagnostics)
     rules = resolve(declarations, name, diagnostics)
     if not diagnostics.problems:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import difflib
+import re
 from collections.abc import Iterable
+from typing import Final
 
 from supvisors.config import ConfigProblem
 from supvisors.domain.runs import hide_url_secrets
@@ -19,6 +21,21 @@ class Line(int):
         line = cls(number)
         line.file = file
         return line
+
+
+class OptionLine(Line):
+    """A line in Supervisor's configuration. Messages about it use the syntax of that file."""
+
+
+#: How to rewrite the XML examples and terms in a message about an `OptionLine`.
+_AS_OPTIONS: Final = (
+    (r'<header name="(\w+)">(.*?)</header>', r"header='\1: \2'"),
+    (r"<(\w+)>([^<]*)</\1>", r"\1 = \2"),
+    (r"<(\w+) (.*?)/>", r"\1 = \2"),
+    ("<application>", "[group:…]"),
+    (r"<(\w+)>", r"\1"),
+    (r"\belement(s?)\b", r"option\1"),
+)
 
 
 def file_of(line: int, default: str) -> str:
@@ -55,6 +72,9 @@ class Diagnostics:
         self, line: int, path: str, problem: str, hint: str, value: str
     ) -> ConfigProblem:
         value = hide_url_secrets(value)
+        for xml, option in _AS_OPTIONS if isinstance(line, OptionLine) else ():
+            problem = re.sub(xml, option, problem)
+            hint = re.sub(xml, option, hint)
         return ConfigProblem(file_of(line, self._file), int(line), path, value, problem, hint, "")
 
 

@@ -262,6 +262,8 @@ class _Reader:
                 hint = _misplaced_hint(child.tag, children, "elements")
                 if child.tag == "after":
                     hint = "Use <requires> to wait for it, or <start_sequence> for ordering only"
+                elif child.tag == "floating_address":
+                    hint = "Put it beside the option failover in Supervisor's configuration"
                 elif child.tag == "failover":
                     hint = "Put it directly inside <application>"
                 problem = "this element is not allowed here"

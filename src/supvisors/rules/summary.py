@@ -84,7 +84,7 @@ def _describe(
     if one_shots:  # a server with `autorestart = false` is one too, which may be a surprise
         text += f" An expected exit of {_listed(one_shots, 'or')} counts as a completion."
     if not checked:
-        text += " Hint: give its main program a <liveness> check, so that a hang moves it too."
+        text += " Hint: give its main program a liveness check, so that a hang moves it too."
     return text
 
 

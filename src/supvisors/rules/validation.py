@@ -62,6 +62,8 @@ def _check_self_fence(
             "can have a master"
         )
         fix = f"Set quorum = {count // 2 + 1} in [supvisors], preferably with 3 or more directors"
+        if count == 2:
+            fix += ". Or add a witness, or accept that risk with <self_fence>0</self_fence>"
         found.add_error(line, path, problem, fix, "auto" if seconds == AUTO else str(seconds))
 
 

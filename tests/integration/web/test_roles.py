@@ -13,7 +13,7 @@ from tests.support.web.harness import PROGRAMS, Caller, Host, Response
 
 #: Listed by hand, so that a wrong role in the command table fails this test.
 ADMIN = set("fence unfence absent restart shutdown test_hook".split())
-ADMIN |= {"apply_rules", "get_backup", "restore_backup"}
+ADMIN |= {"apply_rules", "update_rules", "get_backup", "restore_backup"}
 ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"promote", "demote", "replace_address"}
 ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}

@@ -371,6 +371,12 @@ class _RulesFile:
         record = RulesRecord(digest=text.decode(), file=file)
         return CheckedRules(record, self.host.setting.workload.rules_of(record.digest), "", [], [])
 
+    def check_sections(self, step: str, hosts: object, processes: object) -> None:
+        """Return no change, because these hosts have no Supervisor files."""
+
+    def source_of(self, application: str) -> str:
+        return ""
+
     async def check_local_file(self, processes: object) -> CheckedRules:
         return self.check(self.host.rules_file.encode(), "rules.xml", processes)
 

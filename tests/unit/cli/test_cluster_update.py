@@ -24,7 +24,7 @@ from tests.support.messages import assert_mentions
 Capture = pytest.CaptureFixture[str]
 READING = {
     "added": [], "changed": ["shop"], "removed": [], "restarts": [], "stops": [], "new": [],
-    "jobs": [], "failing": [], "active": False, "unfinished": False, "notes": [],
+    "jobs": [], "failing": [], "active": False, "unfinished": False, "notes": [], "rules": "",
 }  # fmt: skip
 DONE = {
     "state": "unfinished", "done": ["shop"], "waiting": [], "stopping": [], "problem": "",

@@ -26,6 +26,7 @@ from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import ProcessExplanation, SlotStatus
 from supvisors.domain.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
+from supvisors.domain.runs import ProgramKind
 from supvisors.journal import HistoryEntry
 from supvisors.journal.availability import Durations
 
@@ -85,6 +86,8 @@ class CheckedRules:
     Attributes:
         previous_digest: the digest of the active rules.
         changes: the differences from the active rules, as messages.
+        replaces: the timestamp of the stored rules of which `record` keeps a part.
+        kinds: for an update, the future processes of the groups whose rules change, by namespec.
     """
 
     record: RulesRecord
@@ -92,16 +95,26 @@ class CheckedRules:
     previous_digest: str
     changes: list[str]
     warnings: list[str]
+    replaces: int | None = None
+    kinds: Mapping[str, ProgramKind] | None = None
 
 
 class RulesChecker(Protocol):
-    """Validates rules files. Both methods raise `CommandRejectedError` for an invalid one."""
+    """Validates rules. The checks raise `CommandRejectedError` for invalid ones."""
 
     def check(self, text: bytes, file: str, processes: ProcessNames) -> CheckedRules:
         """Validate the content of a rules file."""
 
     async def check_local_file(self, processes: ProcessNames) -> CheckedRules:
         """Validate this host's rules files, which must not be older than the active rules."""
+
+    def check_sections(
+        self, step: str, hosts: Mapping[str, str], processes: ProcessNames
+    ) -> CheckedRules | None:
+        """Validate the rules after a step of `update_rules`; return None if nothing changes."""
+
+    def source_of(self, application: str) -> str:
+        """Return the file and line of an application's rules, or '' if it has none."""
 
 
 class BackupFiles(Protocol):

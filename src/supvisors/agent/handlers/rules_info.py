@@ -23,6 +23,7 @@ def get_application_rules(context: CommandContext, name: str) -> results.NamedAp
     return {
         "application_name": name,
         "managed": context.rules.is_managed(name),
+        "source": context.rules_checker.source_of(name) if context.rules_checker else "",
         **of_application(context.rules.application(name), context.strategies),
     }
 

@@ -4,11 +4,19 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
+import msgspec
+
 from supvisors.agent.handlers import lookup
-from supvisors.agent.handlers.context import CheckedRules, CommandContext, Deferred, FromDisk
+from supvisors.agent.handlers.context import (
+    CheckedRules,
+    CommandContext,
+    CommandRejectedError,
+    Deferred,
+    FromDisk,
+)
 from supvisors.api.results import RulesBody
 from supvisors.core import ClusterView
 from supvisors.core.protocol.inputs import MasterRequest, RequestId
@@ -21,6 +29,7 @@ from supvisors.rules.summary import describe_moves
 FILE_NAME_LENGTH_MAX: Final = 500
 #: A warning names at most this many programs.
 NAMES_MAX: Final = 10
+_STEPS: Final = ("preview", "apply", "resume", "revert", "adopt")
 
 
 def apply_rules(
@@ -41,17 +50,44 @@ def apply_rules(
     return FromDisk(apply_local_file)
 
 
+def update_rules(context: CommandContext, step: str, text: str) -> RulesBody | Deferred[RulesBody]:
+    """Store the rule options of the directors' Supervisor files, beside the rules from XML."""
+    assert context.rules_checker is not None, "every agent has one"
+    if step not in _STEPS:
+        problem = f"unknown step '{step[:80]}'. Hint: use one of {', '.join(_STEPS)}"
+        raise CommandRejectedError("BAD_ARGUMENTS", problem)
+    try:
+        hosts = msgspec.json.decode(text, type=dict[str, str])
+        checked = context.rules_checker.check_sections(step, hosts, _processes(context))
+    except (msgspec.DecodeError, ValueError) as error:
+        problem = f"invalid text ({error}). Hint: use 'supvisors cluster update'"
+        raise CommandRejectedError("BAD_ARGUMENTS", problem) from error
+    if checked is None:
+        return RulesBody(
+            source="", digest="", previous_digest="", changes=[], moves=[], warnings=[], hosts={}
+        )
+    if not checked.replaces and len({digest for _, digest in context.view.rules}) > 1:
+        raise CommandRejectedError(
+            "INCORRECT_PARAMETERS",
+            "the rules were not changed, because the hosts use different rules files, of which the "
+            "cluster can store only one. Hint: run 'supvisors rules apply FILE' first",
+        )
+    return _apply(context, checked, "Supervisor's configuration", step == "preview")
+
+
 def _apply(
     context: CommandContext, checked: CheckedRules, source: str, dry_run: bool
 ) -> RulesBody | Deferred[RulesBody]:
     kinds = {each.info.namespec: each.info.kind for each in context.view.infos}
+    if checked.kinds is not None:
+        kinds = dict(checked.kinds)
     body = RulesBody(
         source=source,
         digest=checked.record.digest,
         previous_digest=checked.previous_digest,
         changes=checked.changes,
         moves=describe_moves(checked.rules, kinds),
-        warnings=[*checked.warnings, *_effects(context, checked.rules)],
+        warnings=[*checked.warnings, *_effects(context, checked.rules, kinds)],
         hosts={},
     )
     if dry_run:
@@ -72,7 +108,7 @@ def _master_request(
     context: CommandContext, checked: CheckedRules
 ) -> Callable[[RequestId], MasterRequest]:
     lookup.check_master(context.view)
-    command = Request("apply_rules", rules=checked.record)
+    command = Request("apply_rules", rules=checked.record, replaces=checked.replaces)
     return lambda request: MasterRequest(request, command)
 
 
@@ -85,7 +121,7 @@ def _hosts(context: CommandContext, checked: CheckedRules) -> dict[str, str]:
     return hosts
 
 
-def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
+def _effects(context: CommandContext, new: RuleBook, planned: Iterable[str]) -> Iterator[str]:
     """Yield warnings about the effects of new rules on the programs that the hosts have now."""
     view = context.view
     held = _held(view)
@@ -120,7 +156,7 @@ def _effects(context: CommandContext, new: RuleBook) -> Iterator[str]:
     managed = filter(context.rules.is_managed, groups)
     if removed := sorted(group for group in managed if not new.is_managed(group)):
         yield f"these applications lose their rules, including failover: {_names(removed)}"
-    if unknown := sorted(set(new.applications) - groups):
+    if unknown := sorted(set(new.applications) - groups - {n.partition(":")[0] for n in planned}):
         yield (
             f"no host has a group or program for these applications: {_names(unknown)}. If they "
             "are new, run 'supvisors cluster update' next"

@@ -17,14 +17,20 @@ from typing import Annotated, Final, TypeVar
 
 import typer
 
-from supvisors.api.results import CheckBody, RereadBody, VersionsBody
+from supvisors.api.results import CheckBody, RereadBody, RulesBody, VersionsBody
 from supvisors.api.table import HEALTHY_TIME_S
 from supvisors.cli.commands.control import HealthyTimeOption
 from supvisors.cli.errors import FAILURE, SUCCESS, suppress_broken_pipe
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostResponses
 from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.remote.rolling_update import Outcome, Rollout, has_changes, wait_for_stops
+from supvisors.cli.remote.rolling_update import (
+    Outcome,
+    Rollout,
+    has_changes,
+    update_rules,
+    wait_for_stops,
+)
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.show.progress import waiting_for
 from supvisors.cli.show.question import DryRunOption, YesOption, ask_user
@@ -85,12 +91,13 @@ def update(
     """
     agent = server.connect(conf)
     responses = _reread(agent, only or (), without or (), 0 if dry_run else timeout_s)
-    if dry_run:
-        return _show(responses, as_json, _print_pending_changes)
     readings = responses.results
+    rule_lines = [] if responses.problems else _rule_lines(update_rules(agent, readings, "preview"))
+    if dry_run or not as_json:
+        _print_preview(responses, rule_lines, as_json=as_json)
+    if dry_run:
+        return FAILURE if responses.problems else SUCCESS
     outcome = Outcome(left=[name for name in readings if has_changes(readings[name])])
-    if not as_json:
-        _show(responses, as_json, _print_pending_changes)
 
     def log(line: str) -> None:
         if not as_json:
@@ -98,21 +105,13 @@ def update(
                 print(printable(line), flush=True)
 
     try:
-        if responses.problems:
-            raise CommandError(
-                f"nothing was updated due to errors on {all_hosts.names(list(responses.problems))}",
-                f"fix them, or skip a host with --without {next(iter(responses.problems))}",
-            )
-        if outcome.left and not yes:
-            if as_json:
-                raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
-            ask_user(f"These changes will be applied on {_host_count_text(len(outcome.left))}.")
+        _confirm(responses, asks=bool(outcome.left or rule_lines) and not yes, as_json=as_json)
         with waiting_for("the hosts to update") as show:
             rollout = Rollout(agent, readings, outcome, timeout_s, show, log)
             rollout.run(at_a_time=rolling, healthy_time_s=healthy_time_s, reverts=not no_revert)
     finally:
         if as_json:
-            _print_json({**responses.as_json(), **asdict(outcome)})
+            _print_json({**responses.as_json(), "rules": rule_lines, **asdict(outcome)})
     if outcome.failed or outcome.down:
         raise _update_error(outcome)
     _suggest_spreading(agent, [] if as_json else list(readings.values()))
@@ -137,6 +136,29 @@ def _reread(
         for name in sorted(silent.intersection(responses.problems).difference(only)):
             print(printable(f"skipping {name}: {responses.problems.pop(name)}"), file=sys.stderr)
     return responses
+
+
+def _print_preview(
+    responses: HostResponses[RereadBody], rule_lines: list[str], *, as_json: bool
+) -> None:
+    if as_json:
+        _print_json({**responses.as_json(), "rules": rule_lines})
+        return
+    _show(responses, as_json, _print_pending_changes)
+    with suppress_broken_pipe():
+        all_hosts.print_grouped({"rules": rule_lines} if rule_lines else {})
+
+
+def _confirm(responses: HostResponses[RereadBody], *, asks: bool, as_json: bool) -> None:
+    if responses.problems:
+        raise CommandError(
+            f"nothing was updated due to errors on {all_hosts.names(list(responses.problems))}",
+            f"fix them, or skip a host with --without {next(iter(responses.problems))}",
+        )
+    if asks and as_json:
+        raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
+    if asks:
+        ask_user("These changes will be applied.")
 
 
 def _suggest_spreading(agent: AgentClient, readings: list[RereadBody]) -> None:
@@ -232,6 +254,12 @@ def _change_lines(changes: RereadBody) -> Iterator[str]:
     yield from changes["notes"]
 
 
+def _rule_lines(rules: RulesBody | None) -> list[str]:
+    if rules is None or not rules["changes"]:
+        return []
+    return [*rules["changes"], *rules["moves"], *(f"warning: {w}" for w in rules["warnings"])]
+
+
 def _print_checks(results: dict[str, CheckBody]) -> None:
     all_hosts.print_grouped({name: _check_lines(found) for name, found in results.items()})
 
@@ -256,7 +284,3 @@ def _version_cells(result: VersionsBody) -> tuple[str, ...]:
         supervisord += f" ({installed} installed)"
     ours = (result["package"] or "?", result["agent"], result["plugin"])
     return (*ours, supervisord, result["python"] or "?", result["restart"] or "-")
-
-
-def _host_count_text(count: int) -> str:
-    return f"{count} host{'' if count == 1 else 's'}"

@@ -96,7 +96,7 @@ def show(
         if as_json:
             print(json.dumps(found, indent=2))
         elif not found["applications"] and not found["processes"]:
-            print("no application is managed: there is no rules file, or it names no application")
+            print("no application is managed: no group has failover, and no rules file names one")
         else:
             console = open_console()
             show_rules(console, found)
@@ -149,6 +149,8 @@ def show_rules(console: Console, found: _Rules) -> None:
             if (text := _non_default_values(each, _APPLICATION_DEFAULTS))
         ),
     )
+    sources = ((each["application_name"], each["source"]) for each in found["applications"])
+    print_table(console, ("APPLICATION", "SOURCE"), (row for row in sources if row[1]))
     print_table(
         console,
         ("PROCESS", "START", "STOP", "RULE"),

@@ -7,13 +7,14 @@ continue where an interrupted one has ended.
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from supvisors.api.results import RereadBody, UpdateBody
+from supvisors.api.results import RereadBody, RulesBody, UpdateBody
 from supvisors.cli.remote import all_hosts
 from supvisors.cli.remote.all_hosts import for_each
 from supvisors.cli.show.progress import ShowProgress
@@ -63,6 +64,17 @@ class _RolloutError(Exception):
 def has_changes(reading: RereadBody) -> bool:
     """Return whether a host's reread configuration has groups to add, change or remove."""
     return bool(reading["removed"] or reading["changed"] or reading["added"])
+
+
+def update_rules(
+    agent: AgentClient, readings: Mapping[str, RereadBody], step: str
+) -> RulesBody | None:
+    """Perform a step with the rule options in the hosts' files; return None if all are members."""
+    texts = {name: each["rules"] for name, each in readings.items() if each["rules"]}
+    try:
+        return agent.update_rules(step, text=json.dumps(texts)) if texts else None
+    except CommandError as error:
+        raise CommandError(str(error)) from error  # an invalid file is no usage error
 
 
 def batches(readings: Mapping[str, RereadBody], at_a_time: int) -> list[list[str]]:
@@ -120,6 +132,8 @@ class Rollout:
         were_down = self._down_applications()
         try:
             self._request(self._hosts, "announce")
+            is_resumed = any(each["unfinished"] for each in self.readings.values())
+            self._update_rules("resume" if is_resumed else "apply", "updated")
             steps = batches(self.readings, at_a_time)
             is_repair = steps and self.readings[steps[0][0]]["failing"]
             if self._begun and not is_repair:
@@ -135,6 +149,11 @@ class Rollout:
             if reverts and error.is_bad_release:
                 self._revert()
 
+    def _update_rules(self, step: str, result: str) -> None:
+        body = update_rules(self.agent, self.readings, step)
+        if body is not None and body["changes"]:
+            self.log(f"rules: {result}")
+
     def _update(self, batch: list[str], step: str, healthy_time_s: float) -> None:
         self.outcome.left = [name for name in self.outcome.left if name not in batch]
         self._begun += batch
@@ -148,6 +167,7 @@ class Rollout:
         self._is_reverting = True
         begun = sorted(self._begun, key=lambda name: name not in self.outcome.failed)
         self._send([name for name in self._hosts if name not in begun], "revert")
+        self._update_rules("revert", "reverted")
         for name in begun:
             self._begun = [name]
             try:

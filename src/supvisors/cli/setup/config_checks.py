@@ -149,7 +149,10 @@ def examine(reading: ParsedConf) -> ConfFindings:
 def _moves(reading: ParsedConf, settings: Settings | None, rules: ClusterRules) -> tuple[str, ...]:
     """Describe the moves under the cluster's stored rules, or else under those of the file."""
     if settings is not None:
-        rules = replace(stored_rules(settings.state_dir) or rules, auto_fence_s=auto_s(settings))
+        rules = replace(
+            stored_rules(settings.state_dir, reading.rule_sections) or rules,
+            auto_fence_s=auto_s(settings),
+        )
     kinds = {namespec: kind_of(config) for namespec, config in reading.configs.items()}
     may_skip_checks = any(check_command_warnings(reading, rules))
     return tuple(describe_moves(rules, kinds, may_skip_checks=may_skip_checks))

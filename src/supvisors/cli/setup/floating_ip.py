@@ -9,27 +9,28 @@ from supvisors.cli.setup.places import problem_at
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem
 from supvisors.domain.runs import ProgramKind
+from supvisors.domain.sections import ADDRESS_PROCESS, GroupSections
 from supvisors.plugin.program_kind import kind_of
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.table import BYTES_MAX
 from supvisors.storage.record_file import RULES, StateFile
 
 
-def stored_rules(state_dir: str | None) -> ClusterRules | None:
-    """Return this host's copy of the cluster's rules, or None if it is missing or unreadable."""
+def stored_rules(state_dir: str | None, sections: GroupSections) -> ClusterRules | None:
+    """Return this host's copy of the stored XML rules with `sections`, or None if that fails."""
     for record in StateFile(state_dir, RULES).peek() if state_dir else ():
         with suppress(ConfigError, ValueError, zlib.error):
             text = zlib.decompressobj().decompress(base64.b64decode(record.data), BYTES_MAX + 1)
-            return parse_files({record.file: text}, None, None)[0]
+            return parse_files({record.file: text}, None, None, sections=sections)[0]
     return None
 
 
 def floating_ip_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[ConfigProblem]:
     """Yield a warning if an address could be on two hosts, or on another host than its service."""
     for process, config in reading.configs.items():
-        if kind_of(config) is not ProgramKind.FLOATING_ADDRESS:
-            continue
         group, _, name = process.partition(":")
+        if kind_of(config) is not ProgramKind.FLOATING_ADDRESS or name == ADDRESS_PROCESS:
+            continue
         section = reading.sections[process]
         if not rules.process(group, name).self_fence:
             problem = f"{process} has no self_fence, so two hosts hold its address in a partition"

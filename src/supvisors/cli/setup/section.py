@@ -15,13 +15,22 @@ from typing import Final
 from supvisors.cli.setup.floating_ip import floating_ip_warnings, stored_rules
 from supvisors.cli.setup.health_checks import check_command_warnings, health_check_errors
 from supvisors.cli.setup.places import problem_at, value_of
+from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigError, ConfigProblem, Settings, locate_in_files, parse_settings
 from supvisors.daemon.file_limit import hard_limit, too_many_addresses
 from supvisors.daemon.host_facts import host_facts
+from supvisors.domain.sections import NO_SECTIONS, GroupSections
 from supvisors.files.releases import stable_path
 from supvisors.plugin.config_hook import SECTION, user_problem
-from supvisors.rules import ClusterRules, lint_rules, parse_files, read_configured_files, read_file
+from supvisors.rules import (
+    NO_XML,
+    ClusterRules,
+    lint_rules,
+    parse_files,
+    read_configured_files,
+    read_file,
+)
 from supvisors.rules.diagnostics import in_file_order
 from supvisors.rules.validation import validate_rules
 from supvisors.storage import directory_check
@@ -92,24 +101,9 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
         *_missing_log_directory(reading, usable),
         *directory_check.check_logfile(usable, where),
     )
-    stored = stored_rules(usable.state_dir)
-    rules_findings = RulesFindings(
-        None,
-        (),
-        (
-            *check_command_warnings(reading, stored or ClusterRules()),
-            *floating_ip_warnings(reading, stored or ClusterRules()),
-        ),
+    rules_findings = _examine_all_rules(
+        reading, settings, usable, _host_names(reading, usable, invalid)
     )
-    if usable.has_rules_files:
-        try:
-            files = read_configured_files(usable, where)
-        except ConfigError as error:
-            rules_findings = RulesFindings(None, error.problems, ())
-        else:
-            rules_findings = check_rules_files(
-                files, reading, _host_names(reading, usable, invalid), settings, usable, stored
-            )
     # A supervisord that runs as root raises the hard limit of open files to `minfds`.
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
@@ -132,10 +126,30 @@ def examine_section(reading: ParsedConf) -> SectionFindings:
             *state_dir.warnings,
             *_moving_state_dir(reading, usable),
             *rules_findings.warnings,
+            *ignored_option_warnings(reading),
         ),
         count > 1 and not has_keys and not uses_nats,
         rules_findings.rules,
     )
+
+
+def _examine_all_rules(
+    reading: ParsedConf, settings: Settings | None, usable: Settings, names: list[str] | None
+) -> RulesFindings:
+    """Check the rules files, and the rule options in Supervisor's sections."""
+    stored = stored_rules(usable.state_dir, reading.rule_sections)
+    try:
+        files = read_configured_files(usable, locate_in_files(*reading.files))
+    except ConfigError as error:
+        return RulesFindings(None, error.problems, ())
+    if files or reading.rule_sections:
+        sections = reading.rule_sections
+        return check_rules_files(
+            files or NO_XML, reading, names, settings, usable, stored, sections
+        )
+    rules = stored or ClusterRules()
+    warnings = (*check_command_warnings(reading, rules), *floating_ip_warnings(reading, rules))
+    return RulesFindings(None, (), warnings)
 
 
 def examine_rules(file: str, reading: ParsedConf | None, *more: str) -> RulesFindings:
@@ -279,6 +293,7 @@ def check_rules_files(
     settings: Settings | None = None,
     usable: Settings | None = None,
     stored: ClusterRules | None = None,
+    sections: GroupSections = NO_SECTIONS,
 ) -> RulesFindings:
     """Parse and check the contents of rules files.
 
@@ -294,6 +309,7 @@ def check_rules_files(
             names,
             usable,
             lambda valid: health_check_errors(reading, valid) if reading else (),
+            sections,
         )
     except ConfigError as error:
         return RulesFindings(None, error.problems, error.warnings)

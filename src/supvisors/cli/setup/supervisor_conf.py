@@ -30,6 +30,7 @@ from supvisors.cli.setup.interpreter_search import Interpreter, find_interpreter
 from supvisors.client.supervisord import Server, server_of
 from supvisors.config.classic import ClassicContext
 from supvisors.domain.model import namespec, process_index
+from supvisors.domain.sections import GroupSections
 from supvisors.files.reading import can_be_read_back
 from supvisors.plugin.config_hook import (
     HTTP_SECTION,
@@ -77,6 +78,7 @@ class ParsedConf:
         checks: the options of each `[supvisors_check:NAME]` section, by NAME.
         configs: Supervisor's `ProcessConfig` of each process, by namespec.
         sections: the section that defines each process, by namespec.
+        rule_sections: the rule options of the groups that have `failover`.
         without_log_file: the namespecs of the processes whose output reaches no regular file.
         processes: the process names by group name, without Supvisors' own programs.
         indexes: the index of each process for `#` and `@`, by namespec.
@@ -99,6 +101,7 @@ class ParsedConf:
     checks: dict[str, ExpandedOptions]
     configs: dict[str, Any]
     sections: dict[str, str]
+    rule_sections: GroupSections
     without_log_file: frozenset[str]
     identifier: str
     processes: dict[str, tuple[str, ...]]
@@ -169,6 +172,7 @@ def _read(reader: _Reader) -> ParsedConf:
         checks=reader.checks(),
         configs=reader.configs,
         sections=reader.sections,
+        rule_sections={name: each for name, each in reader.supvisors_sections.items() if each},
         without_log_file=frozenset(reader.without_log_file),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
@@ -254,6 +258,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self.configs: dict[str, Any] = {}
         self.sections: dict[str, str] = {}
         self.without_log_file: set[str] = set()
+        self.supvisors_sections: GroupSections = {}  # set by the plugin
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
         self.has_own_program = False

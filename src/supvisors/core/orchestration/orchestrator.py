@@ -288,6 +288,8 @@ class Orchestrator:
         assert rules is not None, "a large request has rules or a backup"
         latest = self._table.get(rules.key)
         previous = latest.timestamp if isinstance(latest, RulesRecord) else 0
+        if request.replaces not in (None, previous):
+            raise MasterNotReadyError("the rules have just been changed by another command")
         # Only rules that an earlier master has stored have a timestamp already.
         timestamp = rules.timestamp or max(previous + 1, self.desired.new_timestamp())
         record = replace(rules, timestamp=timestamp)

@@ -526,6 +526,7 @@ class Request:
         address: the host to which a start, stop, restart, move or keep applies, or '' for any.
         operator: the name that the operator gave, if any.
         rules: for `apply_rules`, the new rules without their timestamp.
+        replaces: the timestamp of the stored rules on which they are based, or None for any.
         backup: for `restore`.
         console: the member at which the operator gave the command, if a director relays it.
         pattern: for `start_any_process`, a regular expression for the namespec.
@@ -552,6 +553,7 @@ class Request:
     keeps_arguments: bool = False
     count: Count = 0
     healthy_s: Count = 0
+    replaces: Count | None = None
 
     @property
     def is_large(self) -> bool:

@@ -504,9 +504,10 @@ class RulesRecord:
     Attributes:
         timestamp: identifies this version. The master sets it; 0 means that no rules are stored.
         data: the rules file, compressed with zlib and encoded as base64.
-        digest: of the rules in `data`.
+        digest: of the rules in `data` and `sections`.
         file: the name of that file, for messages.
         applied_ns: when the command was given, in POSIX ns, to compare with the times of files.
+        sections: the rules from Supervisor's files, encoded like `data`; see `StoredSections`.
     """
 
     timestamp: Count = 0
@@ -514,6 +515,7 @@ class RulesRecord:
     digest: str = ""
     file: str = ""
     applied_ns: Count = 0
+    sections: str = field(default="", repr=False)
 
     @property
     def key(self) -> Key:

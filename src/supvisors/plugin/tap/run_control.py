@@ -37,6 +37,7 @@ from supvisors.plugin.notify_socket import NotifySocket
 from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.rpc.responses import fault
+from supvisors.plugin.rule_sections import sections_of
 from supvisors.plugin.run_files import RunFiles
 from supvisors.plugin.tap.process_hooks import CHANNELS, UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.plugin.wake import Wakeups
@@ -389,7 +390,9 @@ class RunControl:
         group = hooks.process.group
         if self._supervisord.process_groups.get(hooks.group) is not group:
             return False  # Supervisor visits a group once more after its removal
-        rejection = self.tracker.autostart(hooks.namespec)
+        rejection = self.tracker.autostart(
+            hooks.namespec, has_failover=bool(sections_of(group.config))
+        )
         if rejection in (Rejection.STOPPED, Rejection.DISABLED):
             done = "stopped" if rejection is Rejection.STOPPED else "disabled"
             self._guard.log(

@@ -249,7 +249,7 @@ class CommandConnection(TapConnection):
     ) -> None:
         super().__init__(owner, sock)
         self._received = received
-        self._warnings: list[dict[str, str]] = []
+        self._warnings: dict[str, Any] = {}
 
     def line_received(self, line: dict[str, Any]) -> None:
         self._received(self, line)
@@ -264,10 +264,11 @@ class CommandConnection(TapConnection):
         likely = (_content(line) for line in lines if f'"{action}"'.encode() in line)
         return [line for line in likely if line.get("do") == action]
 
-    def send_warnings(self, warnings: list[dict[str, str]]) -> None:
-        """Send the plugin's current warnings for `status`, if they have changed."""
-        if warnings != self._warnings and self.send({"type": "warnings", "warnings": warnings}):
-            self._warnings = warnings
+    def send_warnings(self, warnings: list[dict[str, str]], sections: dict[str, Any]) -> None:
+        """Send the plugin's warnings for `status` and the rule options, if they have changed."""
+        line = {"type": "warnings", "warnings": warnings, **sections}
+        if line != self._warnings and self.send(line):
+            self._warnings = line
 
     def send(self, line: dict[str, Any]) -> bool:
         """Send a message; return False if the connection is closed or its buffer is full."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from supvisors.domain.runs import (
@@ -34,8 +34,13 @@ class HealthTracker:
         self._programs = programs
         self._conditions = conditions
         self._monotonic_s = monotonic_s
+        self._suspended: frozenset[str] = frozenset()
 
     # --- the health state ------------------------------------------------------------------
+
+    def suspend_checks(self, namespecs: Iterable[str]) -> None:
+        """Count the checks of exactly these processes as passed, whatever their results."""
+        self._suspended = frozenset(namespecs)
 
     def record_check(
         self, namespec: str, execution: ExecutionId, outcome: CheckOutcome, reason: str = ""
@@ -48,7 +53,7 @@ class HealthTracker:
         reason = reason[:ERROR_LENGTH_MAX]
         health = run.health
         is_waiting = health is not HealthState.UNHEALTHY and not self.has_passed(namespec, run)
-        match outcome:
+        match CheckOutcome.PASSED if namespec in self._suspended else outcome:
             case CheckOutcome.PASSED if not run.has_passed:
                 self._programs.update(program, has_passed=True)
             case CheckOutcome.WITHDRAWN if run.has_passed:

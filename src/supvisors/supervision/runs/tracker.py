@@ -159,11 +159,14 @@ class RunTracker:
         self.programs.begin(namespec, self.programs.local_run(program, Origin.MANUAL, generation))
         return None
 
-    def autostart(self, namespec: str) -> Rejection | None:
+    def autostart(self, namespec: str, *, has_failover: bool = False) -> Rejection | None:
         """Record a start by Supervisor's `autostart`; return why it is rejected, or None.
 
         A rejection holds until the group is added again. Otherwise, lifting an operator's stop
         would start the program here as well as on the host that the master chooses.
+
+        Args:
+            has_failover: its section has that option, which the cluster may not know yet.
         """
         program = self.programs.add(namespec)
         if program.is_autostart_over:
@@ -171,7 +174,7 @@ class RunTracker:
         program.is_autostart_over = True
         if rejection := self.conditions.obstacle(program):
             return rejection
-        if self.conditions.has_failover(namespec):
+        if has_failover or self.conditions.has_failover(namespec):
             return Rejection.FAILOVER
         instruction = self.instruction(namespec)
         if instruction.self_fence_s:
@@ -432,6 +435,7 @@ class RunTracker:
         """Record that supervisord has reloaded, which ends the runs of all programs."""
         self.conditions.set_leaving(None)
         self.programs.set_stages({})
+        self.health.suspend_checks(())
         self._rules_digest = ""  # so that new processes must pass the checks of the next agent
         self.remove(each.namespec for each in self.programs)
 

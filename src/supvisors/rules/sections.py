@@ -1,0 +1,93 @@
+"""Converts the rule options of Supervisor's sections into the elements that `reader.py` reads."""
+
+from __future__ import annotations
+
+import ipaddress
+import shlex
+from collections.abc import Iterator
+from typing import Final
+
+from supvisors.domain.sections import Section
+from supvisors.rules.checks import CHECK_ELEMENTS
+from supvisors.rules.diagnostics import Diagnostics, OptionLine
+from supvisors.rules.document import Element
+from supvisors.rules.table import APPLICATION_ELEMENTS
+
+_OF_APPLICATION: Final = {row.name for row in APPLICATION_ELEMENTS} | {"floating_address"}
+
+
+def application_element(
+    name: str, sections: tuple[Section, ...], diagnostics: Diagnostics
+) -> Element:
+    """Return the `<application>` element that a group's sections stand for.
+
+    In the section of a program without a group, each option that an application can have applies
+    to the application.
+    """
+    own = sections[0]
+    children = []
+    for section in sections:
+        elements = list(_elements(section, diagnostics))
+        if section is own:
+            children += [e for e in elements if e.tag in _OF_APPLICATION or not own.process]
+            elements = [each for each in elements if each not in children]
+        if elements:
+            attributes = {"pattern" if section.is_pattern else "name": section.process}
+            line = OptionLine.in_file(section.file, section.line)
+            children.append(Element("program", line, attributes, "", tuple(elements)))
+    if address := next((each for each in children if each.tag == "floating_address"), None):
+        _check_address(address, own, diagnostics)
+        children.remove(address)
+        if "self_fence" not in own.options:
+            children.append(Element("self_fence", address.line, {}, "auto", ()))
+    line = OptionLine.in_file(own.file, own.line)
+    return Element("application", line, {"name": name}, "", tuple(children))
+
+
+def _elements(section: Section, diagnostics: Diagnostics) -> Iterator[Element]:
+    for option, (value, number) in section.options.items():
+        line = OptionLine.in_file(section.file, number)
+        if option not in CHECK_ELEMENTS:
+            yield Element(option, line, {}, value.strip(), ())
+            continue
+        try:
+            yield _check_element(option, value, line)
+        except ValueError as error:  # the value is not shown, because it may have a password
+            hint = f"Write name=value words with shell quoting, such as: {option} = tcp=8080"
+            diagnostics.add_error(line, f"[{section.header}] {option}", str(error).lower(), hint)
+
+
+def _check_element(option: str, value: str, line: int) -> Element:
+    attributes: dict[str, str] = {}
+    headers = []
+    for word in shlex.split(value):
+        name, has_value, text = word.partition("=")
+        if not has_value:
+            raise ValueError("a word has no equals sign")
+        if name in attributes:
+            raise ValueError(f"{name} is given twice")
+        if name == "header":
+            name, _, text = text.partition(":")
+            headers.append(Element("header", line, {"name": name}, text.strip(), ()))
+        else:
+            attributes[name] = text
+    return Element(option, line, attributes, "", tuple(headers))
+
+
+def _check_address(element: Element, own: Section, diagnostics: Diagnostics) -> None:
+    def reject(problem: str, hint: str) -> None:
+        path = f"[{own.header}] floating_address"
+        diagnostics.add_error(element.line, path, problem, hint, element.text)
+
+    address, *interfaces = element.text.split() or [""]
+    hint = "Use an unused address of the hosts' subnet, such as 192.0.2.50 or '192.0.2.50 eth0'"
+    try:
+        ipaddress.ip_interface(address)
+    except ValueError:
+        reject("not an IP address", hint)
+    if len(interfaces) > 1:
+        reject("only one interface can follow the address", hint)
+    if own.options.get("failover", ("",))[0] == "spread":
+        reject("the address could be on another host than its service", "Set failover = together")
+    if not own.header.startswith(("group:", "program:")):
+        reject("this kind of group cannot have another program", "Use a [group:…] section")

@@ -1,0 +1,92 @@
+"""Rules in Supervisor's own files on a real cluster, in which gamma is no director."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.cli.harness import run
+from tests.support.live.cluster import LiveCluster
+from tests.support.live.harness import wait_for
+from tests.support.live.managed import QUICK, managed
+from tests.support.messages import assert_mentions
+
+pytestmark = pytest.mark.slow
+
+
+def program(name: str, options: str = "", script: str = "exec sleep 1000") -> str:
+    command = f"sh -c 'echo %(here)s >> %(here)s/../{name}.starts; {script}'"
+    return f"[program:{name}]\ncommand = {command}\nstartsecs = 0\nfailover = spread\n{options}\n"
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[LiveCluster]:
+    with managed(tmp_path, "<root/>", f"{QUICK}\ndirectors = alpha, beta", program("web")) as made:
+        made.start()
+        wait_for(lambda: starts(tmp_path, "web"), made.logs)
+        yield made
+
+
+def starts(directory: Path, name: str) -> list[str]:
+    file = directory / f"{name}.starts"
+    return [Path(each).name for each in file.read_text().split()] if file.exists() else []
+
+
+def write(hosts: LiveCluster, text: str, *names: str) -> None:
+    hosts.programs = text
+    for name in names or hosts.names:
+        hosts.write(name, hosts.names)
+
+
+def update(hosts: LiveCluster, status: int = 0, healthy_s: str = "0") -> str:
+    conf = hosts.by_name["beta"].conf
+    done = run("cluster", "update", "--yes", "--healthy-time", healthy_s, "-c", conf)
+    assert done.returncode == status, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def rule(hosts: LiveCluster) -> Any:
+    return hosts.by_name["alpha"].rpc().supvisors.get_process_rules("web:web")[0]
+
+
+def test_only_cluster_update_changes_adopted_rules(hosts: LiveCluster, tmp_path: Path) -> None:
+    write(hosts, program("web", "loading = 10") + program("mail") + program("bad", "loading = x"))
+    for host in hosts.by_name.values():
+        host.ctl("update")
+    wait_for(lambda: starts(tmp_path, "mail"), hosts.logs)
+    invalid = wait_for(lambda: hosts.warnings_with("alpha", "rule_options_invalid"), hosts.logs)
+    assert_mentions(invalid[0], "bad is not started", "supervisord.conf:", "'x'")
+    assert "web" in str(hosts.warnings_with("alpha", "rule_options_not_applied"))
+    assert_mentions(update(hosts, 1), "alpha:", "supervisord.conf:", "'x'", "loading = 25")
+
+    write(hosts, program("web", "loading = 10"))
+    write(hosts, program("web", "loading = 20"), "beta", "gamma")
+    assert_mentions(update(hosts, 1), "loading", "alpha:/", "beta:/", "same file")
+    assert rule(hosts)["expected_loading"] == 0
+    write(hosts, program("web", "loading = 10"), "beta")
+    assert_mentions(update(hosts), "- application mail", "expected_loading 10")
+
+    rpc = hosts.by_name["alpha"].rpc().supvisors
+    rpc.apply_rules('<root><application name="other"/></root>')
+    write(hosts, program("web") + program("mail"), "beta")
+    hosts.by_name["beta"].ctl("update")
+    wait_for(lambda: "mail" in str(hosts.warnings_with("alpha", "rule_options_not_applied")))
+    assert rule(hosts)["expected_loading"] == 10
+    assert rpc.get_application_rules("web")["source"].startswith("alpha:/")
+    assert [len(starts(tmp_path, name)) for name in ("web", "mail", "bad")] == [1, 1, 0]
+
+
+def test_rules_are_reverted_and_do_not_judge_the_old_release(
+    hosts: LiveCluster, tmp_path: Path
+) -> None:
+    write(hosts, program("web", "instances = each"))
+    update(hosts)
+    wait_for(lambda: len(starts(tmp_path, "web")) == 3)
+    checks = "instances = each\nreadiness = log=up within=5\nliveness = tcp=1 period=1 within=1"
+    write(hosts, program("web", f"{checks} failures=1", "exec sleep 999"))
+    assert_mentions(update(hosts, 1, "60"), "rules: updated", "rules: reverted")
+    assert rule(hosts)["liveness"] == {}
+    assert set(starts(tmp_path, "web")[3:]) == {"alpha"}

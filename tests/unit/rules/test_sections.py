@@ -1,0 +1,123 @@
+"""Rules as options of Supervisor's sections, read with Supervisor's own parser."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from supvisors.cli.setup import supervisor_conf
+from supvisors.cli.setup.rule_options import ignored_option_warnings
+from supvisors.config import ConfigError
+from supvisors.domain.sections import RULE_OPTIONS
+from supvisors.rules import ClusterRules, parse_files
+from supvisors.rules.checks import CHECK_ELEMENTS
+from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS, ElementRow
+from tests.support.live.harness import BASE
+from tests.support.messages import assert_mentions
+
+MODEL = '<model name="small"><loading>5</loading></model>'
+
+
+def read(directory: Path, text: str) -> supervisor_conf.ParsedConf:
+    (directory / "shop.conf").write_text(text)
+    main = directory / "supervisord.conf"
+    main.write_text(BASE.format(user=0) + "[include]\nfiles = shop.conf\n")
+    reading = supervisor_conf.read(str(main))
+    assert not reading.errors
+    return reading
+
+
+def shop(group: str = "", web: str = "", failover: str = "spread") -> str:
+    return (
+        f"[group:shop]\nprograms = web\nfailover = {failover}\n{group}\n"
+        f"[program:web]\ncommand = true\n{web}\n"
+    )
+
+
+def from_options(directory: Path, text: str, xml: str = MODEL) -> ClusterRules:
+    sections = read(directory, text).rule_sections
+    return parse_files({"r.xml": f"<root>{xml}</root>".encode()}, None, sections=sections)[0]
+
+
+def from_xml(group: str = "", web: str = "") -> ClusterRules:
+    failover = "" if "<failover>" in group else "<failover>spread</failover>"
+    web = web and f'<program name="web">{web}</program>'
+    text = f'<root>{MODEL}<application name="shop">{failover}{group}{web}</application></root>'
+    return parse_files({"r.xml": text.encode()}, None)[0]
+
+
+def spellings(row: ElementRow) -> tuple[str, str]:
+    value = row.kind.example.removesuffix(", :init")  # a cycle, if an application requires it
+    return f"{row.name} = {value}", f"<{row.name}>{value}</{row.name}>"
+
+
+def test_the_plugin_collects_every_element() -> None:
+    names = {row.name for row in (*APPLICATION_ELEMENTS, *PROGRAM_ELEMENTS)}
+    assert {*names, *CHECK_ELEMENTS, "floating_address"} == RULE_OPTIONS
+
+
+@pytest.mark.parametrize(("option", "element"), list(map(spellings, APPLICATION_ELEMENTS)))
+def test_both_spellings_give_equal_applications(option: str, element: str, tmp_path: Path) -> None:
+    assert from_options(tmp_path, shop(option)).digest == from_xml(element).digest
+
+
+@pytest.mark.parametrize(
+    ("option", "element"),
+    [
+        *map(spellings, PROGRAM_ELEMENTS),
+        ("readiness = log='is up' within=30", '<readiness log="is up" within="30"/>'),
+        ("readiness = tcp=80%(process_num)02d", '<readiness tcp="80%(process_num)02d"/>'),
+        (
+            "liveness = http=http://localhost/%(program_name)s?a=b%20c header='Host: shop'",
+            '<liveness http="http://localhost/web?a=b%20c">'
+            '<header name="Host">shop</header></liveness>',
+        ),
+    ],
+)
+def test_both_spellings_give_equal_programs(option: str, element: str, tmp_path: Path) -> None:
+    assert from_options(tmp_path, shop(web=option)).digest == from_xml(web=element).digest
+
+
+def test_a_program_without_a_group_is_an_application(tmp_path: Path) -> None:
+    text = (
+        "[program:web]\ncommand = true\nnumprocs = 2\nprocess_name = w.%(process_num)02d\n"
+        "failover = together\nfloating_address = 192.0.2.50\nreadiness = tcp=80\n"
+    )
+    assert read(tmp_path, text).processes == {"web": ("w.00", "w.01", "floating_address")}
+    rules = from_options(tmp_path, text)
+    assert rules.application("web").self_fence == rules.auto_fence_s
+    assert rules.process("web", "w.07").readiness is not None
+    assert rules.process("web", "floating_address").readiness is None
+    assert not from_options(tmp_path, f"{text}self_fence = 0").application("web").self_fence
+
+
+@pytest.mark.parametrize(
+    ("text", "facts"),
+    [
+        (shop(failover="yes"), ("shop.conf:3", "'yes'", "failover = together")),
+        (shop(web="readiness = 8000"), ("shop.conf:7", "readiness = tcp=8080")),
+        (shop(web="readiness = log='up"), ("shop.conf:7", "quotation")),
+        (shop(web="required = %(ENV_NO)s"), ("shop.conf:7", "required = true")),
+        (shop(web="failover = spread"), ("shop.conf:7", "[group:")),
+        (shop("floating_address = shop", failover="together"), ("shop.conf:4", "192.0.2.50")),
+        (shop("floating_address = 192.0.2.50"), ("shop.conf:4", "failover = together")),
+    ],
+)
+def test_an_error_has_its_line_and_fix(text: str, facts: tuple[str, ...], tmp_path: Path) -> None:
+    with pytest.raises(ConfigError) as error:
+        from_options(tmp_path, text)
+    assert_mentions(error.value, *facts)
+
+
+def test_an_application_cannot_have_rules_in_both_places(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match=r"shop.conf:1: .*r.xml, line 1"):
+        from_options(tmp_path, shop(), '<application name="shop"/>')
+
+
+def test_ignored_options_cause_warnings(tmp_path: Path) -> None:
+    text = shop(web="readiness = tcp=80\nstartsecs = 1\nredirect_stderr = 1\nstartretries = 1")
+    assert not list(ignored_option_warnings(read(tmp_path, text)))
+    typo, ignored = ignored_option_warnings(read(tmp_path, text.replace("failover", "failovr")))
+    assert_mentions(typo, "shop.conf:3", "failovr", "meant failover")
+    assert_mentions(ignored, "shop.conf:7", "readiness", "no failover")
