@@ -53,6 +53,7 @@ _CORE_BASE = (
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
     "domain": _allow(standard=PURE | {"warnings"}),
+    "domain.schedule": _allow("", "cronsim", PURE | {"datetime", "zoneinfo"}),
     "text": _allow(),
     "files": _allow(),
     "supervision": _allow("files text domain.patterns domain.runs"),

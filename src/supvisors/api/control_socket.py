@@ -69,6 +69,7 @@ class ClusterSummary(msgspec.Struct, frozen=True):
     quorum: bool = False
     plans: tuple[dict[str, Any], ...] = ()
     intents: tuple[dict[str, Any], ...] = ()
+    jobs: tuple[dict[str, Any], ...] = ()
     conflicts: tuple[str, ...] = ()
     fenced: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()

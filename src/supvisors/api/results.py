@@ -214,12 +214,30 @@ class AssessmentBody(TypedDict):
     warning_details: list[WarningBody]
 
 
+class JobBody(TypedDict):
+    """A scheduled job. `why` describes it in words.
+
+    `result` is that of its last run, which ended at `ended_ms`: `succeeded`, `failed`, `stopped`,
+    `interrupted`, or empty. `failed` is true from a failed run until one succeeds. `next_ms` is 0
+    while the job is suspended. `skipped` counts the due times that had no run.
+    """
+
+    namespec: str
+    result: str
+    failed: bool
+    ended_ms: int
+    next_ms: int
+    skipped: int
+    why: str
+
+
 class OverviewBody(AssessmentBody):
     """The keys that the status and the summary share."""
 
     master: str
     plans: list[PlanBody]
     intents: list[IntentBody]
+    jobs: list[JobBody]
     absent: list[str]
     warnings: list[str]
 
@@ -361,6 +379,8 @@ class ProcessRuleBody(_RuleBody):
     liveness: dict[str, str | int | bool]
     memory_limit: str
     apart: str
+    schedule: str
+    timezone: str
 
 
 class NamedApplicationRule(ApplicationRuleBody):

@@ -7,9 +7,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import stops_of
 from supvisors.core.explain.diagnosis import diagnose, stalled_supervisords, why_no_master
+from supvisors.core.explain.jobs import job_findings
 from supvisors.core.findings import Finding
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.orchestration.orchestrator import Orchestrator
@@ -341,6 +343,8 @@ class SelfReport:
         hosts += stalled_supervisords(self._addresses)
         intents = views.intents(is_brief=is_brief)
         findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
+        jobs = views.jobs()
+        findings += (*job_findings(jobs, self._clock.wall_ns // NS_PER_S),)
         # A member estimates the health status from the statuses of its processes, which are few.
         listed = [] if is_brief and not is_member else list(self._processes)
         counted = listed or in_order(
@@ -382,6 +386,7 @@ class SelfReport:
             health=self._processes.health(),
             heartbeats_ms={a.name: (a.remote_time_ms, a.local_time_ms) for a in self._addresses},
             findings=findings,
+            jobs=jobs,
             is_current=views.is_current,
         )
 

@@ -8,6 +8,7 @@ from typing import Final, Literal, NamedTuple
 
 from supvisors.core.findings import Finding
 from supvisors.core.protocol.messages import Absence, Fence
+from supvisors.core.protocol.records import JobRecord
 from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.domain.model import (
@@ -189,11 +190,20 @@ class ClusterView:
     heartbeats_ms: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     is_current: bool = False
     running: Mapping[str, int] = field(default_factory=dict)
+    jobs: tuple[JobStatus, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """The texts of `notices`."""
         return tuple(map(str, self.notices))
+
+
+@dataclass(frozen=True, slots=True)
+class JobStatus:
+    """A scheduled job. `next_s` is its next due time in POSIX seconds, or 0 if it is suspended."""
+
+    record: JobRecord
+    next_s: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -533,6 +533,7 @@ class ProcessRule:
         has_failover: its application has `failover`.
         infers_required: it has `failover` and a start sequence, and no explicit `required`.
         has_no_dependents: under `failover`, its application uses `requires`, but not for it.
+        schedule: the cron expression of a scheduled job, which applies in `timezone`, or ''.
     """
 
     required: bool = False
@@ -556,6 +557,8 @@ class ProcessRule:
     apart: str = ""
     infers_required: bool = False
     has_no_dependents: bool = False
+    schedule: str = ""
+    timezone: str = "UTC"
 
     def for_kind(self, kind: ProgramKind) -> ProcessRule:
         """Return the rule with the default that depends on the program's Supervisor section."""

@@ -366,6 +366,7 @@ class Instruction:
         is_assigned_here: a director knows that this host has the program, under `failover`.
         shares_host: all programs of its application run on one host, under `failover`.
         is_init_job: its rule has `wait_exit`.
+        is_scheduled: its rule has `schedule`, so nothing repeats a run.
         stop_order: its place in the stop order of its application. The highest value stops first.
         application_order: the stop sequence of its application, and how many others that requires.
     """
@@ -395,6 +396,7 @@ class Instruction:
     is_assigned_here: bool = False
     shares_host: bool = False
     is_init_job: bool = False
+    is_scheduled: bool = False
     stop_order: tuple[int, ...] = ()
     application_order: tuple[int, ...] = ()
 

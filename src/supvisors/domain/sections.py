@@ -14,8 +14,9 @@ from supvisors.domain.runs import ProgramKind
 RULE_OPTIONS: Final = frozenset(
     "addresses apart distributed distribution expected_loading extra_args failover "
     "floating_address identifiers instances liveness loading memory_limit operational_status "
-    "readiness reference required requires restart_limit running_failure_strategy self_fence "
-    "start_sequence starting_failure_strategy starting_strategy stop_sequence wait_exit".split()
+    "readiness reference required requires restart_limit running_failure_strategy schedule "
+    "self_fence start_sequence starting_failure_strategy starting_strategy stop_sequence timezone "
+    "wait_exit".split()
 )
 #: The process that `floating_address` adds to its group.
 ADDRESS_PROCESS: Final = "floating_address"

@@ -54,6 +54,10 @@ TEMPLATES: Final[Mapping[str, _Template]] = {
     "agent_restarted": _Template("address", "{address}", "its agent restarted"),
     "supervisord_ending": _Template("address", "{address}", "its supervisord is starting a {mode}"),
     "supervisord_reloaded": _Template("address", "{address}", "its supervisord has reloaded"),
+    "job_failed": _Template(
+        "plan", "{process}", "its scheduled run on {address} ended as {result}", is_failure=True
+    ),
+    "job_skipped": _Template("plan", "{process}", "skipped {count} run(s) from {first}", "{why}"),
     "group_added": _Template("address", "{address}", "group {group} was added"),
     "group_changed": _Template("address", "{address}", "group {group} was changed"),
     "group_removed": _Template("address", "{address}", "group {group} was removed"),

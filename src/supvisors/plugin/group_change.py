@@ -124,7 +124,7 @@ class GroupChange:
         program = self._tracker.programs.get(name)
         phase = program.run.phase if program.run else None
         is_stopped = instruction.is_held or program.local_stop or phase in _STOPPED
-        if is_stopped or hooks.name not in self.configs:
+        if is_stopped or instruction.is_scheduled or hooks.name not in self.configs:
             return False
         if phase in ACTIVE_PHASES:
             return True

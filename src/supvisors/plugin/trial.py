@@ -31,7 +31,7 @@ def condition(tracker: RunTracker, hooks: ProcessHooks) -> Condition:
     health = hooks.health
     now_s = monotonic_ns() / 1e9
     run = tracker.run(name)
-    if run is None:
+    if run is None or tracker.instruction(name).is_scheduled:
         return Condition()
     if run.health in (HealthState.LATE, HealthState.UNHEALTHY):
         return Condition(failed=f"{name} is {run.health.name} ({run.health_reason})")

@@ -33,6 +33,9 @@ _INHERITED = (
     "self_fence",
 )
 _CHECKS = ("readiness", "liveness", "memory_limit")
+_NOT_FOR_JOBS = frozenset(
+    "apart instances readiness required running_failure_strategy start_sequence wait_exit".split()
+)
 #: The defaults that `failover` gives to an application and to its programs.
 _HIGHLY_AVAILABLE = {
     "start_sequence": 1,
@@ -195,6 +198,9 @@ def _process_rule(
     diagnostics: Diagnostics,
 ) -> ProcessRule:
     fields = {**inherited, **values}
+    if "schedule" in values:
+        _check_job(program, inherited, values, diagnostics)
+        fields.update(start_sequence=0, running_failure_strategy=RunningFailureStrategy.CONTINUE)
     fields["requires"] = tuple(dict.fromkeys((*fields["requires"], *inherited["requires"])))
     for name in _CHECKS if fields.get("wait_exit") else ():
         if fields.pop(name, None):
@@ -219,6 +225,22 @@ def _process_rule(
             "true",
         )
     return rule if rule.start_sequence > 0 else replace(rule, required=False)
+
+
+def _check_job(
+    program: Declaration,
+    inherited: Mapping[str, Any],
+    values: Mapping[str, Any],
+    diagnostics: Diagnostics,
+) -> None:
+    line = program.lines.get("schedule", program.line)
+    path = join(program.path, "schedule")
+    if not inherited.get("has_failover"):
+        hint = "Add <failover>spread</failover> to its application"
+        diagnostics.add_error(line, path, "a scheduled job needs failover", hint)
+    for name in sorted(_NOT_FOR_JOBS.intersection(values)):
+        problem = f"a scheduled job runs once when it is due, so it cannot have <{name}>"
+        diagnostics.add_error(line, path, problem, f"Remove <{name}> or <schedule>")
 
 
 def _merged(declaration: Declaration, declarations: Declarations) -> dict[str, Any]:

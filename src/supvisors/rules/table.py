@@ -24,6 +24,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.patterns import PatternError, compile_pattern
 from supvisors.domain.runs import SELF_FENCE_MAX_S
+from supvisors.domain.schedule import next_due_s
 from supvisors.rules.self_fence import AUTO
 
 #: Maximum size of a rules file, far more than any cluster needs.
@@ -148,6 +149,19 @@ def _read_formula(text: str) -> str:
     return re.sub(r"[ \t\r\n]+", " ", text)
 
 
+def _read_schedule(text: str) -> str:
+    if not next_due_s(text, "UTC", 0):
+        raise ValueError("this time never occurs")
+    return " ".join(text.split())
+
+
+def _read_timezone(text: str) -> str:
+    next_due_s("* * * * *", text, 0)
+    return text
+
+
+_SCHEDULE = OptionKind(_read_schedule, "the minute, hour, day, month and weekday", "30 2 * * *")
+_TIMEZONE = OptionKind(_read_timezone, "a name from the IANA time zone database", "Europe/Paris")
 SEQUENCE = integer(-SEQUENCE_MAX, SEQUENCE_MAX, 1)
 _PERCENT = integer(0, PERCENT_MAX, 25)
 _RESTART_LIMIT = integer(0, RESTART_LIMIT_MAX, 5)
@@ -229,6 +243,8 @@ PROGRAM_ELEMENTS: Final = (
     ElementRow("memory_limit", _SIZE),
     ElementRow("requires", _REQUIRES),
     ElementRow("apart", OptionKind(_read_name, "a name without spaces, colons or slashes", "db")),
+    ElementRow("schedule", _SCHEDULE),
+    ElementRow("timezone", _TIMEZONE),
     ElementRow("reference", _REFERENCE),
 )
 #: The content of an `<alias>` element.

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from tests.support.cli.harness import run
-from tests.support.live.cluster import LiveCluster
+from tests.support.live.cluster import QUICK, LiveCluster
 from tests.support.live.harness import wait_for
-from tests.support.live.managed import QUICK, managed
+from tests.support.live.managed import managed
 from tests.support.messages import assert_mentions
 
 pytestmark = pytest.mark.slow

@@ -93,6 +93,7 @@ def test_status_queries_return_the_state_of_a_single_host(shared: LiveHost) -> N
         "processes": rpc.get_all_process_info(),
         "health": [],
         "plans": [],
+        "jobs": [],
         "intents": [],
         "absent": [],
         "notes": [],

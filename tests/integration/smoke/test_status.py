@@ -62,6 +62,7 @@ def test_json_status_matches_the_agents_responses(shared: LiveHost) -> None:
         "health",
         "plans",
         "intents",
+        "jobs",
         "absent",
         "rules",
         "notes",

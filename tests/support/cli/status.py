@@ -88,6 +88,7 @@ STATUS: Any = {
             "why": "an operator, request 3",
         }
     ],
+    "jobs": [],
     "intents": [
         {"kind": "address", "name": "alpha", "address": "", "wanted": "drained"},
         {"kind": "address", "name": "beta", "address": "", "wanted": "drained"},

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.reconciler.model import Outcome
-from supvisors.core.reconciler.reconcile import reconcile
 from tests.support.sim.host import Agent
 from tests.support.sim.invariant import InvariantError
 
@@ -22,7 +22,7 @@ def check_equivalence(agent: Agent) -> None:
     for name in control_loop.applications:
         kept = list(control_loop.of_application(name))
         application = control_loop.application(name, (outcome.slot.key for outcome in kept))
-        result = reconcile(cluster, application)
+        result = reconcile_with_jobs(cluster, application)
         differences = [
             f"{_summary(incremental)} instead of {_summary(plain)}"
             for incremental, plain in zip(kept, result.outcomes, strict=True)

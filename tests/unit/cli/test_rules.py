@@ -47,6 +47,8 @@ DB: dict[str, Any] = {
     "liveness": {},
     "memory_limit": "",
     "apart": "",
+    "schedule": "",
+    "timezone": "UTC",
     "requires": [],
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",

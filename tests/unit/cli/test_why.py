@@ -38,6 +38,8 @@ WHY: dict[str, Any] = {
         "liveness": {},
         "memory_limit": "",
         "apart": "",
+        "schedule": "",
+        "timezone": "UTC",
         "requires": [],
     },
     "arguments": "",

@@ -83,7 +83,7 @@ def test_summary_names_what_moves_an_application_and_recommends_a_missing_check(
     kinds["shop:ip"] = ProgramKind.FLOATING_ADDRESS
     (unchecked,) = describe_moves(book(in_application(TOGETHER)), kinds)
     assert "if ip keeps failing" in unchecked
-    assert "<liveness>" in unchecked
+    assert "liveness check" in unchecked
     kinds["shop:web"] = kinds["shop:warmup"] = ProgramKind.ONE_SHOT
     assert "exit of warmup counts as a completion" in describe_moves(checked, kinds)[0]
 

@@ -27,6 +27,7 @@ const EMPTY_SUMMARY: ClusterSummary = {
   rules: "",
   plans: [],
   intents: [],
+  jobs: [],
   managed: [],
   copies: {},
   application_copies: {},

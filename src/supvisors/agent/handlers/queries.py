@@ -21,9 +21,10 @@ from supvisors.api.control_socket import AgentMetrics, ClusterSummary, NatsMetri
 from supvisors.api.results import HistoryEntryBody
 from supvisors.api.table import API_VERSION
 from supvisors.core import ClusterView
+from supvisors.core.explain.jobs import describe_job
 from supvisors.core.protocol.inputs import PeerSnapshot
 from supvisors.core.rulebook import RuleBook
-from supvisors.core.view import Intent, IntentState, PlanStatus
+from supvisors.core.view import Intent, IntentState, JobStatus, PlanStatus
 from supvisors.domain.model import (
     AddressStatus,
     Body,
@@ -174,9 +175,23 @@ def _overview(view: ClusterView) -> results.OverviewBody:
         "intents": [
             intent_info(each) for each in view.intents if each.wanted not in _HIDDEN_INTENTS
         ],
+        "jobs": list(map(_job, view.jobs)),
         "absent": [each.address for each in view.absences if each.absent],
         "warnings": list(view.warnings),
         **health_fields(view),
+    }
+
+
+def _job(status: JobStatus) -> results.JobBody:
+    job = status.record
+    return {
+        "namespec": job.namespec,
+        "result": job.result.value,
+        "failed": job.has_failed,
+        "ended_ms": 1000 * job.ended_s,
+        "next_ms": 1000 * status.next_s,
+        "skipped": job.skipped,
+        "why": describe_job(status),
     }
 
 

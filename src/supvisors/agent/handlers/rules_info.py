@@ -81,6 +81,8 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> results.ProcessRule
         "liveness": _attributes(rule.liveness, "liveness"),
         "memory_limit": size_text(rule.memory_limit_bytes) if rule.memory_limit_bytes else "",
         "apart": rule.apart,
+        "schedule": rule.schedule,
+        "timezone": rule.timezone,
         "requires": list(rule.requires),
     }
 

@@ -48,6 +48,8 @@ _DEFAULTS: Final = {
     "liveness": {},
     "memory_limit": "",
     "apart": "",
+    "schedule": "",
+    "timezone": "UTC",
     "requires": [],
 }
 #: The elements of an application that have no column, and their default values.

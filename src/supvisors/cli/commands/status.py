@@ -281,6 +281,12 @@ def show_status(
             )
         ),
     )
+    _print_footer(console, found)
+
+
+def _print_footer(console: Console, found: StatusBody) -> None:
+    jobs = ((each["namespec"], each["why"]) for each in found["jobs"])
+    print_table(console, ("SCHEDULED JOB", "RUNS"), jobs)
     if found["plans"]:
         from supvisors.cli.commands.plans import print_plans
 

@@ -113,12 +113,12 @@ class DesiredStates:
         """
         group = namespec.partition(":")[0]
         rule = self._processes.program_rule(namespec)
-        is_automatic = rule.start_sequence > 0 and self._processes.rule_of(group).start_sequence > 0
+        is_started = rule.start_sequence > 0 or bool(rule.schedule)
+        is_automatic = is_started and self._processes.rule_of(group).start_sequence > 0
         records = self._of_scope(namespec, "", extra)
         if replica:
             records += self._of_scope(namespec, replica, extra)
         for application in self._of_scope(group, "", extra):
-            is_started = rule.start_sequence > 0
             records.append(application if is_started else replace(application, start=NO_CAUSE))
         desired = DesiredState(namespec, replica, start=RULES if is_automatic else NO_CAUSE)
         desired = desired.merge(*records) if records else desired

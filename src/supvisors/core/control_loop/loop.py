@@ -19,6 +19,7 @@ from itertools import chain, filterfalse, islice
 from typing import Final
 
 from supvisors.core.control_loop.hosts import Hosts
+from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.requirements import RequirementTracker
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.protocol.records import (
@@ -47,7 +48,6 @@ from supvisors.core.reconciler.model import (
 from supvisors.core.reconciler.moves import EVACUATIONS
 from supvisors.core.reconciler.observe import is_same_run
 from supvisors.core.reconciler.placement import LOADING_MAX, pending_reserve
-from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
@@ -173,7 +173,7 @@ class ControlLoop:
         if self._slots.application_rule(name).is_colocated:
             keys = sorted(outcome.slot.key for outcome in self.of_application(name))
         application = self.application(name, dict.fromkeys([*keys, *sampled]))
-        outcomes = reconcile(self._slots.cluster(may_act=False), application).outcomes
+        outcomes = reconcile_with_jobs(self._slots.cluster(may_act=False), application).outcomes
         named = set(namespecs)
         return [outcome for outcome in outcomes if outcome.slot.namespec in named]
 
@@ -377,10 +377,10 @@ class ControlLoop:
         dirty = {key: None for key in group.dirty if self._slots.exists(key)}
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
         application = self.application(name, sorted([*dirty, *self._sample(name, dirty, None)]))
-        result = reconcile(cluster, application)
+        result = reconcile_with_jobs(cluster, application)
         if result.record != application.record:
             application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
-            result = reconcile(cluster, application)
+            result = reconcile_with_jobs(cluster, application)
         has_changed = False
         for outcome in result.outcomes:
             key = outcome.slot.key
@@ -451,11 +451,11 @@ class ControlLoop:
         if conciliation is not None:
             cluster = replace(cluster, conciliation_strategy=conciliation)
         application = self.application(name, sorted([*dirty, *sampled]))
-        result = reconcile(cluster, application)
+        result = reconcile_with_jobs(cluster, application)
         is_new_round = result.record != application.record  # that concerns every slot
         if is_new_round or _depends_on_order(group, result.outcomes):
             application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
-            result = reconcile(cluster, application)
+            result = reconcile_with_jobs(cluster, application)
             if result.record != application.record:
                 self._table.write(result.record)
         self._note_placement(application, result)
@@ -755,6 +755,6 @@ def class_of(outcome: Outcome) -> Hashable:
         run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
         run and (run.has_started, run.awaits_readiness, run.was_late, run.is_retry),
         run and run.cause.at_a_time and (run.cause.timestamp, run.probation_s, run.failures),
-        slot.update,
+        (slot.update, bool(rule.schedule)),
         assignment and (assignment.halted_at, bool(slot.live_runs)),
     )

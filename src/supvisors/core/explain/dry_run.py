@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core import rejections
+from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import texts
 from supvisors.core.protocol.messages import Request
@@ -33,7 +34,6 @@ from supvisors.core.reconciler.model import (
     Unmet,
 )
 from supvisors.core.reconciler.moves import EVACUATIONS
-from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.reconciler.requires import entries_of, requirements_of, resolve
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
@@ -246,10 +246,10 @@ class _IdleSlots:
             samples += (heapq.heappop(heap) for _ in range(count))
             last += [samples[-1][1]] if heap else []
         application = _with_slots(application, samples)
-        result = reconcile(cluster, application)
+        result = reconcile_with_jobs(cluster, application)
         if result.record != application.record or any(o not in result.outcomes for o in last):
             application = self.restore(application)
-            result = reconcile(cluster, application)
+            result = reconcile_with_jobs(cluster, application)
         return application, result
 
     def restore(self, application: Application) -> Application:
@@ -336,7 +336,9 @@ class _Simulation:
         step = 1
         names = list(self._applications)
         while names:
-            resolved = resolve(self._cluster, list(self._applications.values()), reconcile)
+            resolved = resolve(
+                self._cluster, list(self._applications.values()), reconcile_with_jobs
+            )
             self._applications = {each.record.name: each for each in resolved}
             names.sort(key=lambda name: self._places.get(name, ()))
             before = dict(self._applications), dict(self._busy)
@@ -373,7 +375,7 @@ class _Simulation:
         if idle := self._idle.get(name):
             application, result = idle.reconcile(self._cluster, application)
         else:
-            result = reconcile(self._cluster, application)
+            result = reconcile_with_jobs(self._cluster, application)
         self._outcomes[name] = result.outcomes
         causes = {o.status.cause.kind for o in result.outcomes if o.status.state in IN_PROGRESS}
         if causes:

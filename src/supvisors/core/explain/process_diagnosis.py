@@ -240,6 +240,8 @@ class ProcessDiagnosis:
             held = intent if intent is not None and intent.wanted in HELD else None
             yield from _failed_checks(cluster, process, outcomes) if process.failed_checks else ()
             down = None
+            if process.rule.schedule and not any(o.status.state in FAILURES for o in outcomes):
+                continue  # see `job_findings`
             if any(map(is_left_out, outcomes)):
                 yield from _left_out(cluster, process, outcomes[0])
             elif process.in_conflict:

@@ -57,6 +57,7 @@ _DEFAULT_RULE: Final = ProcessRule()
 _EVENTS: Final[Mapping[CauseKind, tuple[str, str]]] = {
     CauseKind.NONE: ("", ""),
     CauseKind.MANUAL_START: (BY_COMMAND.text, ""),
+    CauseKind.SCHEDULE: ("it was due according to its schedule", ""),
     CauseKind.MANUAL_STOP: (BY_COMMAND.text, ""),
     CauseKind.AUTOSTART: (BY_AUTOSTART.text, ""),
     CauseKind.UPDATE: ("restarted after a configuration update on {address}", ""),
@@ -98,6 +99,7 @@ _CODES: Final[Mapping[CauseKind, CauseCode]] = {
     CauseKind.CLUSTER_END: CauseCode.SHUTDOWN,
     CauseKind.AUTOSTART: CauseCode.AUTOMATIC,
     CauseKind.UPDATE: CauseCode.UPDATE,
+    CauseKind.SCHEDULE: CauseCode.AUTOMATIC,
     CauseKind.RULES: CauseCode.AUTOMATIC,
     CauseKind.COLD_START: CauseCode.AUTOMATIC,
     CauseKind.CRASH: CauseCode.RECOVERY,

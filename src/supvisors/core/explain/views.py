@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, Literal
 
@@ -10,6 +10,7 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.control_loop.loop import ControlLoop
 from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.explain import texts
+from supvisors.core.explain.jobs import describe_job
 from supvisors.core.explain.plans import Plans
 from supvisors.core.explain.process_diagnosis import ProcessDiagnosis
 from supvisors.core.explain.progress import ProgressTracker
@@ -40,6 +41,7 @@ from supvisors.core.state.process import LostHostState, Process
 from supvisors.core.view import (
     Intent,
     IntentState,
+    JobStatus,
     PlanStatus,
     ProcessExplanation,
     SlotStatus,
@@ -67,6 +69,7 @@ class Views:
     Attributes:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
+        jobs: returns the statuses of the scheduled jobs.
         diagnosis: the source of the warnings.
         revision: increases whenever an outcome or `is_current` changes.
     """
@@ -77,7 +80,9 @@ class Views:
         desired: DesiredStates,
         slots: Slots,
         control_loop: ControlLoop,
+        jobs: Callable[[], tuple[JobStatus, ...]],
     ) -> None:
+        self.jobs = jobs
         self._addresses = shared.addresses
         self._processes = shared.processes
         self._publisher = shared.publisher
@@ -269,7 +274,8 @@ class Views:
         """Yield each colocated application that runs in several places, with its home first."""
         for name in self._control_loop.applications:
             if self._slots.application_rule(name).is_colocated:
-                slots = [outcome.slot for outcome in self._control_loop.of_application(name)]
+                outcomes = self._control_loop.of_application(name)
+                slots = [each.slot for each in outcomes if not each.slot.rule.schedule]
                 application = self._control_loop.application(name, ())
                 if len(places := Unit(self.cluster(), application, slots).occupied()) > 1:
                     yield name, places
@@ -415,6 +421,10 @@ class Views:
         text = texts.explain(cluster, outcome, blocker)
         hint = texts.hint(cluster, outcome, self._processes.info_at)
         details = texts.status_details(outcome, self._processes.find(status.subject))
+        for job in self.jobs() if outcome.slot.rule.schedule else ():
+            if job.record.namespec == outcome.slot.namespec:
+                is_idle = status.reason is Reason.NOT_REQUESTED
+                text = describe_job(job) if is_idle else f"{text}; {describe_job(job)}"
         reason = status.reason.value
         return SlotStatus(replica, status.state, reason, text, hint, status.subject, details)
 

@@ -285,6 +285,7 @@ class HostInstructions:
             keeps_running=rule.keeps_running and not is_one_shot,
             is_one_shot=is_one_shot,
             is_service=rule.is_service,
+            is_scheduled=bool(rule.schedule),
             is_init_job=rule.wait_exit,
             stop_order=rule.stop_order(depth, kind, timing.priority, timing.stopwaitsecs),
             application_order=self._requirements.stop_order(group),

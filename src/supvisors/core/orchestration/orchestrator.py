@@ -35,6 +35,7 @@ from supvisors.core.orchestration.cleanup import Cleanup
 from supvisors.core.orchestration.desired_exchange import DesiredExchange
 from supvisors.core.orchestration.instructions import HostInstructions
 from supvisors.core.orchestration.permits import HostPermits
+from supvisors.core.orchestration.scheduler import Scheduler
 from supvisors.core.orchestration.sender import CommandSender
 from supvisors.core.orchestration.system_stop import SystemStop, ending_after
 from supvisors.core.plausibility import is_plausible_backup, is_plausible_table_record
@@ -129,7 +130,10 @@ class Orchestrator:
         self.control_loop = ControlLoop(shared, self._table, self._hosts, self.slots)
         self.removals = HostRemovals(shared, coordinator, self._hosts, self.control_loop)
         self._sender = CommandSender(shared, coordinator, self.desired)
-        self.views = Views(shared, self.desired, self.slots, self.control_loop)
+        self._scheduler = Scheduler(shared, self._table, self.slots, self.control_loop)
+        self.views = Views(
+            shared, self.desired, self.slots, self.control_loop, self._scheduler.statuses
+        )
         self._requests = Requests(shared, self.desired, self.slots, self.control_loop)
         self.backups = Backups(
             shared,
@@ -515,6 +519,8 @@ class Orchestrator:
         if self.ending is not None and self.slots.ending is None:
             # A crash has just ended the cluster, which overrides the commands of the first call.
             self._reconcile_as(may_act=acts)
+        if is_tick and acts and self.control_loop.is_up_to_date and self.ending is None:
+            self._scheduler.advance()
         self._sender.send()
         # A follower often lacks the latest batch for a moment, which must not interrupt a start.
         is_lagging = self.views.is_current and self._led_epoch is None and not self._table.problem
@@ -555,6 +561,7 @@ class Orchestrator:
                 self._collect_changes()
         if changed := self.control_loop.advance(conciliation):
             self._sender.update(changed)
+            self._scheduler.update(changed)
             self.views.update(changed)
         if self.control_loop.requirements.take_liveness_news():
             self.desired.version += 1  # members fetch the unmet entries with the desired state

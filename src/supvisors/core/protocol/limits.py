@@ -25,6 +25,8 @@ PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
 #: A counter or a timestamp.
 Count = Annotated[int, Meta(ge=0, le=NUMBER_MAX)]
 PublishedCount = Annotated[int, Meta(ge=0, le=PUBLISHED_MAX)]
+#: A time that `datetime` can represent.
+PosixSeconds = Annotated[int, Meta(ge=0, le=10**11)]
 PermitSeconds = Annotated[int, Meta(ge=0, le=SELF_FENCE_MAX_S)]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_LENGTH_MAX)]
 NameOrEmpty = Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]

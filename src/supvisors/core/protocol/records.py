@@ -19,6 +19,7 @@ from supvisors.core.protocol.limits import (
     Labels,
     Name,
     NameOrEmpty,
+    PosixSeconds,
     Text,
 )
 from supvisors.domain.immutable import immutable
@@ -58,6 +59,7 @@ class CauseKind(StrEnum):
 
     # Decisions of the master.
     RULES = "rules"
+    SCHEDULE = "schedule"
     COLD_START = "cold_start"
     CRASH = "crash"
     AUTORESTART = "autorestart"
@@ -94,7 +96,8 @@ class Cause:
         at_a_time: for a rolling restart, how many slots may be down at once, otherwise 0.
         arguments: the extra arguments; used only in `DesiredState.arguments`.
         console: the member at which the operator gave the command, if a director relayed it.
-        count: for `scale`, how many processes of the program `subject` may run.
+        count: for `scale`, how many processes of the program `subject` may run. For the start of
+            a scheduled job, its due time in POSIX seconds.
         healthy_s: for a rolling restart, how long each new process must run without a failure.
     """
 
@@ -380,6 +383,43 @@ class Assignment:
         return max(self.halted_at, *(max(run.generation, run.ended_at) for run in runs))
 
 
+class JobResult(StrEnum):
+    """How the last run of a scheduled job has ended."""
+
+    NONE = ""
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    #: By an operator.
+    STOPPED = "stopped"
+    #: By an update, or by the loss or shutdown of its host.
+    INTERRUPTED = "interrupted"
+
+
+@immutable
+class JobRecord:
+    """The master's record of a scheduled job. Times are in POSIX seconds.
+
+    Attributes:
+        schedule: the expression and time zone to which `due_s` belongs.
+        due_s: all due times up to this one have been handled.
+        start: the latest start for a due time.
+        skipped: how many due times have had no run, except while the job was suspended.
+        ended_run: identifies the run that `result`, `address` and `ended_s` describe.
+        has_failed: a run has failed or was interrupted, and none has succeeded since.
+    """
+
+    namespec: str
+    schedule: str = ""
+    due_s: PosixSeconds = 0
+    start: Cause = NO_CAUSE
+    skipped: Count = 0
+    ended_run: str = ""
+    result: JobResult = JobResult.NONE
+    address: NameOrEmpty = ""
+    ended_s: PosixSeconds = 0
+    has_failed: bool = False
+
+
 @immutable
 class ApplicationRecord:
     """The master's count of the automatic restarts of a whole application, and its placement.
@@ -412,6 +452,11 @@ class ApplicationRecord:
     fallback: Text = ""
     pause_s: Count = 0
     leaving: Cause | None = None
+    jobs: tuple[JobRecord, ...] = ()
+
+    def job(self, namespec: str) -> JobRecord:
+        """Return the record of one of its scheduled jobs, or an empty one."""
+        return next((each for each in self.jobs if each.namespec == namespec), JobRecord(namespec))
 
     @property
     def key(self) -> Key:

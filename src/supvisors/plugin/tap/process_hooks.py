@@ -22,7 +22,7 @@ from supervisor.loggers import FileHandler
 from supervisor.options import ProcessException, split_namespec
 from supervisor.states import STOPPED_STATES, ProcessStates
 
-from supvisors.domain.runs import BY_NOTHING, ProcessCause
+from supvisors.domain.runs import BY_NOTHING, Instruction, ProcessCause
 from supvisors.plugin.causes import Causes
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.fence_guards import FenceGuard
@@ -67,7 +67,7 @@ class ProcessHooks:
         flush: records the STARTING event that was deferred until the PID is known.
         defers_exit: returns whether to hide an exit from Supervisor until the process group is
             empty; see `RunControl.defers_exit`.
-        is_one_shot: returns whether the program with a namespec may exit before its `startsecs`.
+        instruction_of: returns the instruction for the program with a namespec.
         arm_fence_guard: returns the guard that the program with a namespec needs, or None.
 
     Attributes:
@@ -88,7 +88,7 @@ class ProcessHooks:
         admit_spawn: Callable[[Any], bool],
         flush: Callable[[ProcessHooks], None],
         defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
-        is_one_shot: Callable[[str], bool],
+        instruction_of: Callable[[str], Instruction],
         arm_fence_guard: Callable[[str], FenceGuard | None],
     ) -> None:
         self.process = process
@@ -122,7 +122,7 @@ class ProcessHooks:
         self._defers_exit = guard.wrap(defers_exit, False)
         self._fence_guard: FenceGuard | None = None
         self._override_spawn()
-        self._override_finish(guard.wrap(is_one_shot, False))
+        self._override_finish(guard.wrap(instruction_of, Instruction("")))
         self._override_arguments(arm_fence_guard)
         self._override_causes()
 
@@ -159,7 +159,7 @@ class ProcessHooks:
         process.spawn = spawn_with_pid
         process._spawn_as_child = prepare_and_exec
 
-    def _override_finish(self, is_one_shot: Callable[[str], bool]) -> None:
+    def _override_finish(self, instruction_of: Callable[[str], Instruction]) -> None:
         process = self.process
         finish = process.finish
 
@@ -167,7 +167,8 @@ class ProcessHooks:
             self._wait_status = status
             self._is_exit_deferred = False
             started_s = process.laststart
-            if self.is_expected(status) and is_one_shot(self.namespec):
+            instruction = instruction_of(self.namespec)
+            if instruction.is_scheduled or (self.is_expected(status) and instruction.is_one_shot):
                 process.laststart -= process.config.startsecs  # or Supervisor would run it again
             try:
                 return finish(pid, status)

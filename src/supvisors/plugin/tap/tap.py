@@ -266,7 +266,7 @@ class Tap:
                 self._may_spawn,
                 self._flush_starting,
                 self._runs.defers_exit,
-                lambda namespec: self._runs.tracker.instruction(namespec).is_one_shot,
+                self._tracker.instruction,
                 self._runs.arm_fence_guard,
             )
             setattr(process, ATTRIBUTE, hooks)

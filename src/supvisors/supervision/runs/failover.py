@@ -42,6 +42,8 @@ class FailoverPolicy:
     def is_job_of_other_host(self, namespec: str) -> bool:
         """Return whether the start of a group skips a job, so that not every host repeats it."""
         instruction = self._conditions.instruction(namespec)
+        if instruction.is_scheduled:
+            return True
         is_stopped_here = self._programs.get(namespec).local_stop is not None
         if instruction.keeps_running or instruction.is_held or is_stopped_here:
             return False

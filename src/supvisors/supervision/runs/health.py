@@ -188,7 +188,9 @@ class HealthTracker:
         if instruction.counts_failures:
             failures = max(least, _earlier_failures(program, at_s) + 1)
         self._programs.update(program, failures=failures, error=error[:ERROR_LENGTH_MAX])
-        if failures >= HOST_FAILURES_MAX and self._conditions.has_master:
+        if instruction.is_scheduled or (
+            failures >= HOST_FAILURES_MAX and self._conditions.has_master
+        ):
             return False
         return not (instruction.reports_crashes and self._conditions.is_connected())
 

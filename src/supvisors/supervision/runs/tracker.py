@@ -342,10 +342,12 @@ class RunTracker:
         self.reaped(namespec)
         program = self.programs.get(namespec)
         instruction = self.instruction(namespec)
+        autorestarts = autorestarts and not instruction.is_scheduled
         is_done = is_expected and not instruction.keeps_running
         if self._leaving_phase:
             # A service manager may have sent SIGTERM to the process too, so its code means nothing.
-            is_interrupted = self.conditions.leaving == "shutdown" and instruction.is_sequenced
+            is_watched = instruction.is_sequenced or instruction.is_scheduled
+            is_interrupted = self.conditions.leaving == "shutdown" and is_watched
             is_done = is_done and not autorestarts and not is_interrupted
             self.programs.end(program, Phase.COMPLETED if is_done else self._leaving_phase)
         elif run := program.active_run:

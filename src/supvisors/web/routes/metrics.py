@@ -48,6 +48,12 @@ METRICS: Final = {
     "is_master": ("", "1 if this host is the master, otherwise 0."),
     "warnings": ("", "Number of warnings that 'supvisors status' shows on this host."),
     "conflicts": ("", "Number of processes that run on more hosts than their rules allow."),
+    "job_failed": ("process", "1 from a failed run of a scheduled job until one succeeds."),
+    "job_next_timestamp_seconds": (
+        "process",
+        "When a scheduled job is next due, or 0 if suspended.",
+    ),
+    "job_last_timestamp_seconds": ("process", "When the last run of a scheduled job ended, or 0."),
     "address_state": (
         "address state",
         "1 for the current state of each host, 0 for the other states.",
@@ -158,6 +164,10 @@ def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sampl
     yield from (("cluster_health", s == summary.cluster_health, s.value) for s in HealthLevel)
     for name, level in summary.application_health.items():
         yield from (("application_health", s == level, name, s.value) for s in HealthLevel)
+    for job in summary.jobs:
+        yield "job_failed", job["failed"], job["namespec"]
+        yield "job_next_timestamp_seconds", job["next_ms"] / 1000, job["namespec"]
+        yield "job_last_timestamp_seconds", job["ended_ms"] / 1000, job["namespec"]
     if cluster.supvisors is not None:
         yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
     for name, address in cluster.addresses.items():

@@ -1,0 +1,151 @@
+"""Turns the due times of scheduled jobs into starts, and records their results.
+
+One record of the table holds both the last due time and the start for it. A new master, or one
+whose clock was set back, therefore continues after that time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice, takewhile
+from typing import Final
+
+from supvisors.core.clock import NS_PER_S
+from supvisors.core.control_loop.jobs import is_due, was_rejected
+from supvisors.core.control_loop.loop import ControlLoop
+from supvisors.core.control_loop.slots import Slots, application_of
+from supvisors.core.protocol.records import Cause, CauseKind, JobRecord, JobResult, Key
+from supvisors.core.reconciler.model import Outcome, Slot, State
+from supvisors.core.replication.table import Table
+from supvisors.core.shared import Shared
+from supvisors.core.view import JobStatus
+from supvisors.domain.immutable import replace
+from supvisors.domain.runs import Phase
+from supvisors.domain.schedule import due_times_s, next_due_s, time_text
+
+#: After a long outage, one tick examines at most this many due times of a job.
+TIMES_PER_TICK_MAX: Final = 2000
+
+_RESULTS: Final = {
+    Phase.COMPLETED: JobResult.SUCCEEDED,
+    Phase.CRASHED: JobResult.FAILED,
+    Phase.START_FAILED: JobResult.FAILED,
+    Phase.STOPPED_BY_COMMAND: JobResult.STOPPED,
+    Phase.STOPPED_LOCALLY: JobResult.STOPPED,
+    Phase.STOPPED_UNTRUSTED: JobResult.STOPPED,
+}
+_STOPPED: Final = (State.STOPPED, State.STOPPED_BY_OPERATOR)
+
+
+class Scheduler:
+    """Tracks the scheduled jobs on every director, and advances them on the master."""
+
+    def __init__(self, shared: Shared, table: Table, slots: Slots, loop: ControlLoop) -> None:
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._table = table
+        self._slots = slots
+        self._loop = loop
+        self._keys: set[Key] = set()
+
+    def update(self, changed: Iterable[Outcome]) -> None:
+        """Find the scheduled jobs among changed or removed slots."""
+        for slot in (each.slot for each in changed):
+            if slot.rule.schedule and self._loop.get(slot.key) is not None:
+                self._keys.add(slot.key)
+            else:
+                self._keys.discard(slot.key)
+
+    def statuses(self) -> tuple[JobStatus, ...]:
+        """Return the status of each job, sorted by namespec."""
+        found = []
+        for slot in self._jobs():
+            job = self._slots.record(application_of(slot.namespec)).job(slot.namespec)
+            is_active = job.due_s and not self._is_suspended(slot)
+            next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
+            found.append(JobStatus(job, next_s if is_active else 0))
+        return tuple(found)
+
+    def advance(self) -> None:
+        """As the master, record the runs that have ended, and request those that are due."""
+        slots = self._jobs()
+        names = {slot.namespec for slot in slots}
+        for slot in slots:
+            record = self._slots.record(application_of(slot.namespec))
+            before = record.job(slot.namespec)
+            job = self._with_due_times(self._with_result(before, slot), slot)
+            if job != before:
+                others = (each for each in record.jobs if each is not before)
+                kept = tuple(each for each in others if each.namespec in names)
+                self._table.write(replace(record, jobs=(*kept, job)))
+                self._loop.mark(slot.key)
+
+    def _jobs(self) -> list[Slot]:
+        outcomes = filter(None, map(self._loop.get, sorted(self._keys)))
+        return [each.slot for each in outcomes if each.slot.candidates or each.slot.live_runs]
+
+    def _is_suspended(self, slot: Slot) -> bool:
+        """Return whether an operator has stopped a job, or all services of its application."""
+        members = self._loop.samples(application_of(slot.namespec))
+        services = [o for o in members if o.slot.rule.keeps_running and not o.slot.completed_run]
+        is_stopped = bool(services) and all(each.status.state in _STOPPED for each in services)
+        return is_stopped or slot.desired.is_unwanted or slot.desired.is_disabled
+
+    def _with_result(self, job: JobRecord, slot: Slot) -> JobRecord:
+        run = slot.run
+        if run is None or run.is_alive or was_rejected(self._slots.cluster(may_act=True), slot):
+            return job
+        # A lost host can return with the real result.
+        ended = f"{run.incarnation} {run.run_id} {run.is_presumed}"
+        if ended == job.ended_run or not job.due_s:  # the first may date from another rule
+            return replace(job, ended_run=ended)
+        result = _RESULTS.get(run.phase, JobResult.INTERRUPTED)
+        has_failed = result in (JobResult.FAILED, JobResult.INTERRUPTED)
+        if has_failed:
+            facts = ("process", job.namespec), ("address", run.address), ("result", result.value)
+            self._outbox.note("a scheduled job has failed", *facts, level="warn", code="job_failed")
+        return replace(
+            job,
+            ended_run=ended,
+            result=result,
+            address=run.address,
+            ended_s=self._clock.wall_ns // NS_PER_S,
+            has_failed=has_failed or (job.has_failed and result is JobResult.STOPPED),
+        )
+
+    def _with_due_times(self, job: JobRecord, slot: Slot) -> JobRecord:
+        now_s = self._clock.wall_ns // NS_PER_S
+        rule = slot.rule
+        if job.schedule != (schedule := f"{rule.schedule} {rule.timezone}"):
+            return replace(job, schedule=schedule, due_s=now_s)
+        if not 0 < next_due_s(rule.schedule, rule.timezone, job.due_s) <= now_s:
+            return job
+        times_s = due_times_s(rule.schedule, rule.timezone, job.due_s)
+        passed_s = list(takewhile(lambda s: s <= now_s, islice(times_s, TIMES_PER_TICK_MAX)))
+        *missed_s, latest_s = passed_s
+        if self._is_suspended(slot):
+            return replace(job, due_s=now_s)
+        if len(passed_s) == TIMES_PER_TICK_MAX:
+            return self._skip(replace(job, due_s=missed_s[-1]), missed_s, "a later one is due")
+        job = replace(job, due_s=latest_s)
+        if slot.live_runs:
+            return self._skip(job, passed_s, "the previous run has not ended")
+        if is_due(self._slots.cluster(may_act=True), slot, job.start):
+            missed_s.insert(0, job.start.count)
+        # This timestamp is as low as possible, so that any stop that is still on its way wins.
+        timestamp = max(slot.desired.timestamp, slot.run.generation if slot.run else 0) + 1
+        job = replace(job, start=Cause(timestamp, CauseKind.SCHEDULE, count=latest_s))
+        return self._skip(job, missed_s, "a later one is due")
+
+    def _skip(self, job: JobRecord, times_s: list[int], why: str) -> JobRecord:
+        if times_s:
+            self._outbox.note(
+                "runs of a scheduled job were skipped",
+                ("process", job.namespec),
+                ("count", len(times_s)),
+                ("first", time_text(times_s[0])),
+                ("why", why),
+                level="warn",
+                code="job_skipped",
+            )
+        return replace(job, skipped=job.skipped + len(times_s))
