@@ -15,7 +15,8 @@ RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</s
 PROGRAM_ELEMENTS = (
     "addresses, identifiers, instances, required, start_sequence, stop_sequence, wait_exit, "
     "expected_loading, loading, starting_failure_strategy, running_failure_strategy, "
-    "restart_limit, extra_args, self_fence, memory_limit, requires, apart, reference, "
+    "restart_limit, extra_args, self_fence, memory_limit, requires, apart, schedule, timezone, "
+    "reference, "
     "readiness, liveness"
 )
 ADDRESSES_HINT = (

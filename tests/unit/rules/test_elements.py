@@ -52,6 +52,7 @@ OF_A_PROGRAM = [
     ],
     *[("extra_args", each.value, "extra_args", each) for each in ExtraArgs],
     ("self_fence", "3600", "self_fence", 3600),
+    ("timezone", "Europe/Paris", "timezone", "Europe/Paris"),
     ("apart", "db", "apart", "db"),
     ("memory_limit", "512MB", "memory_limit_bytes", 512 * 1024**2),
     ("memory_limit", "2GB", "memory_limit_bytes", 2 * 1024**3),
@@ -105,6 +106,8 @@ BAD = {
     "distributed": ["", "no"],
     "distribution": ["", "single_node", "true"],
     "operational_status": [""],
+    "schedule": ["", "daily", "* * * *", "0 * * * * *"],
+    "timezone": ["", "Central Europe"],
     "apart": ["", "a b", "shop:db"],
     "memory_limit": ["", "512", "0MB", "1.5GB", "2gb", "2 GB", "100KB", "-1MB"],
     "requires": ["", "store,", "a b", "a:", "a:b:c", "shop:*", ":"],
@@ -141,7 +144,7 @@ def test_required_is_applied_with_a_start_sequence() -> None:
 def test_every_element_has_valid_and_invalid_test_cases(row: Any) -> None:
     assert row.name in BAD
     known = {element for element, *_ in (*OF_A_PROGRAM, *OF_AN_APPLICATION)}
-    assert row.name in known | {"reference", "failover"}
+    assert row.name in known | {"reference", "failover", "schedule"}  # these set several fields
 
 
 @pytest.mark.parametrize(
