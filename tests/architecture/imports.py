@@ -81,7 +81,9 @@ ALLOWED = {
     "core.findings": _core(""),
     "core.outbox": _core("core.protocol.outputs"),
     "core.state": _core("core.protocol.messages core.rulebook core.protocol.inputs core.clock"),
-    "core.view": _core("core.findings core.protocol.messages core.reconciler core.state"),
+    "core.view": _core(
+        "core.findings core.protocol.messages core.protocol.records core.reconciler core.state"
+    ),
     "core.publication": _core(
         "core.protocol.messages core.rulebook core.protocol.outputs core.outbox core.state"
     ),

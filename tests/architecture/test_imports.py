@@ -61,7 +61,7 @@ def test_the_table_names_only_existing_modules() -> None:
 
 def test_import_table_has_a_row_for_every_package() -> None:
     rows = {name for name in ALLOWED if not name.startswith(("core.", "api."))}
-    assert rows == {*packages(), "agent.dump", "agent.handlers"}
+    assert rows == {*packages(), "agent.dump", "agent.handlers", "domain.schedule"}
 
 
 def test_rows_only_refer_to_earlier_rows() -> None:

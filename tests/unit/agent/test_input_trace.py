@@ -78,6 +78,7 @@ def lines(path: str) -> list[dict[str, object]]:
                     "digest": "",
                     "file": "",
                     "applied_ns": 0,
+                    "sections": "",
                 },
             },
         ),

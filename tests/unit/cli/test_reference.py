@@ -43,8 +43,8 @@ def test_the_index_rejects_an_invalid_declaration(tmp_path: Path, text: str, err
 def test_the_reference_has_nested_commands_options_and_defaults() -> None:
     page = command_reference.source()
     assert "#### `supvisors keys client add`" in page
-    (row,) = (line for line in page.splitlines() if line.startswith("| `--healthy-time SECONDS`"))
-    assert "default: 10" in row
+    rows = [line for line in page.splitlines() if line.startswith("| `--healthy-time SECONDS`")]
+    assert ["default: 10" in row for row in rows] == [True, True]
 
 
 def test_help_groups_the_commands_by_task(capsys: pytest.CaptureFixture[str]) -> None:

@@ -16,6 +16,7 @@ from tests.support.cli.stub import Stub, refused, serving
 WEB: dict[str, Any] = {
     "application_name": "web",
     "managed": True,
+    "source": "",
     "start_sequence": 1,
     "stop_sequence": 7,
     "starting_strategy": "CONFIG",

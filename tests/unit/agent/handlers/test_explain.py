@@ -76,6 +76,8 @@ RULE_WORDS = {
     "liveness": {"watchdog": 30},
     "memory_limit": "2GB",
     "apart": "pair",
+    "schedule": "",
+    "timezone": "UTC",
     "requires": ["store"],
 }
 APPLICATION_WORDS = {
@@ -103,6 +105,7 @@ def test_get_application_rules_returns_the_configured_rule() -> None:
     assert perform(CONTEXT, "get_application_rules", ["web"]) == {
         "application_name": "web",
         "managed": True,
+        "source": "",
         **APPLICATION_WORDS,
     }
 
@@ -111,6 +114,7 @@ def test_unmanaged_application_has_the_default_rule() -> None:
     assert perform(CONTEXT, "get_application_rules", ["cron"]) == {
         "application_name": "cron",
         "managed": False,
+        "source": "",
         "start_sequence": 0,
         "stop_sequence": 0,
         "starting_strategy": "CONFIG",
