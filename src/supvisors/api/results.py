@@ -417,7 +417,7 @@ class SlotBody(TypedDict):
 
     `replica` is the instance's host if the program runs on several. `why` is the fact that decides
     the state, and `details` names the option behind it. `hint` is what an operator can do. Both may
-    be empty.
+    be empty. `unmet` has the entries of its `requires` that are down.
     """
 
     replica: str
@@ -426,6 +426,7 @@ class SlotBody(TypedDict):
     why: str
     details: str
     hint: str
+    unmet: list[str]
 
 
 class ProgramCountBody(TypedDict):

@@ -217,6 +217,7 @@ class SlotStatus:
         hint: what an operator can do about it, or ''.
         subject: the host, process or application that the reason is about, or ''.
         details: the option or strategy behind the state, or ''.
+        unmet: the entries of its `requires` that are down.
     """
 
     replica: str
@@ -226,6 +227,7 @@ class SlotStatus:
     hint: str
     subject: str = ""
     details: str = ""
+    unmet: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -157,7 +157,7 @@ class GroupChange:
         due = next_to_stop(self._tracker, self.alive)
         return [hooks for hooks in due if self._runs.stop_for_update(hooks)]
 
-    def load(self, interrupted: Collection[str], *, repeats_jobs: bool) -> list[ProcessHooks]:
+    def load(self, interrupted: Collection[str], *, is_reversal: bool) -> list[ProcessHooks]:
         """Load the new definition once nothing is `alive`, and return the new processes.
 
         Args:
@@ -171,7 +171,9 @@ class GroupChange:
         has_jobs = bool(self.jobs)
         if self.new is not None:
             self._create_logs()
-        for namespec in restarted if repeats_jobs else ():
+        returning = self.added if is_reversal else []
+        # An old migration typically fails on a newer schema, and would block the old release.
+        for namespec in () if is_reversal else restarted:
             self._tracker.outdate_completion(namespec)
         if self._is_in_place:
             self._replace_processes()
@@ -183,6 +185,8 @@ class GroupChange:
             self._tracker.programs.add(name).is_autostart_over = (
                 follows_job or name not in restarted
             )
+        for name in returning:
+            self._tracker.programs.add(name).is_autostart_over = name not in interrupted
         group = self._supervisord.process_groups.get(self.name)
         loaded = [hooks for hooks in hooks_in(group) if hooks not in before]
         for hooks in (each for each in loaded if each.namespec in interrupted):

@@ -385,6 +385,8 @@ class GroupUpdate:
         if update.batches:
             self._advance_batch(update.batches[0])
             update.batches = list(filter(None, update.batches))
+        for name in update.trial.drop_replaced(self._supervisord):
+            update.previous.pop(name, None)
         update.trial.check()
         now_s = time.monotonic()
         if update.previous and (update.problem or update.trial.failure):
@@ -423,13 +425,12 @@ class GroupUpdate:
     def _load(self, change: GroupChange) -> None:
         interrupted = {hooks.namespec for hooks in self._update.interrupted}
         try:
-            # An old migration typically fails on a newer schema, and would block the old release.
-            loaded = change.load(interrupted, repeats_jobs=self._state != "reverted")
+            loaded = change.load(interrupted, is_reversal=self._state == "reverted")
         except (OSError, ValueError) as error:
             hint = "fix the cause and run the update again"
             self._abort(f"cannot add the group {change.name} ({error}). Hint: {hint}")
             return
-        self._update.trial.add(loaded)
+        self._update.trial.add(loaded, self._update.interrupted.intersection(change.outdated))
         self._report_stages()
         self._guard.log("info", f"the update has {change.kind} the group {change.name}")
         self._soon()

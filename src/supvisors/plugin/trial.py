@@ -8,9 +8,10 @@ from typing import Any, Final, NamedTuple
 
 from supervisor.states import ProcessStates
 
-from supvisors.domain.runs import HealthState, Phase
+from supvisors.domain.runs import HealthState, Phase, ProgramKind
 from supvisors.plugin.log_reading import ProgramLog
-from supvisors.plugin.tap.process_hooks import ProcessHooks, monotonic_ns
+from supvisors.plugin.program_kind import kind_of
+from supvisors.plugin.tap.process_hooks import ProcessHooks, find_hooks, monotonic_ns
 from supvisors.supervision.runs.tracker import RunTracker
 
 #: How much of each log of a failed process is reported.
@@ -56,6 +57,10 @@ def is_serving(tracker: RunTracker, hooks: ProcessHooks) -> bool:
     return is_healthy and bool(hooks.process.state == ProcessStates.RUNNING)
 
 
+def _run_time_s(hooks: ProcessHooks) -> float:
+    return float(hooks.process.laststop - hooks.process.laststart)
+
+
 class Trial:
     """Records the first failure of a new process, which a quick restart could otherwise hide.
 
@@ -73,14 +78,26 @@ class Trial:
         self._unchanged = [hooks for hooks in unchanged if is_serving(tracker, hooks)]
         #: The new processes, each with the number of its crashes that do not count.
         self._crashes: dict[ProcessHooks, int] = {}
+        #: By namespec, for how long a working process had run when the update stopped it.
+        self._uptimes_s: dict[str, float] = {}
         self._log_starts: dict[ProgramLog, tuple[int, int]] = {}
         self.failure = ""
         self.output = ""
 
-    def add(self, loaded: Iterable[ProcessHooks]) -> None:
+    def add(self, loaded: Iterable[ProcessHooks], stopped: Iterable[ProcessHooks]) -> None:
+        working = (each for each in stopped if each.health.has_recovered(monotonic_ns() / 1e9))
+        self._uptimes_s |= {each.namespec: _run_time_s(each) for each in working}
         for hooks in loaded:
             self._crashes[hooks] = 0
             self._log_starts |= {log: log.end() for log in hooks.logs.values()}
+
+    def drop_replaced(self, supervisord: Any) -> set[str]:
+        """Forget the processes that `supervisorctl update` has replaced; return their groups."""
+        known = (*self._crashes, *self._unchanged)
+        gone = {each for each in known if find_hooks(supervisord, each.namespec) is not each}
+        self._crashes = {each: n for each, n in self._crashes.items() if each not in gone}
+        self._unchanged = [each for each in self._unchanged if each not in gone]
+        return {each.group for each in gone}
 
     def repeat(self) -> None:
         """Forget the past failures, because the operator may have fixed their cause."""
@@ -93,9 +110,23 @@ class Trial:
             self.failure = condition(self._tracker, hooks).failed
             if hooks.health.crashes > crashes:
                 self.failure = f"{hooks.namespec} {hooks.health.last_failure}"
+            elif self._has_quit(hooks):
+                hint = "keep it in the foreground, or set autorestart=false if it is a job"
+                self.failure = f"{hooks.namespec} has exited without an error. Hint: {hint}"
             if self.failure:
                 self.output = self._output(hooks)
                 return
+
+    def _has_quit(self, hooks: ProcessHooks) -> bool:
+        """Return whether a server has completed, in less time than its predecessor had run."""
+        name = hooks.namespec
+        run = self._tracker.run(name)
+        if not run or run.phase is not Phase.COMPLETED or name not in self._uptimes_s:
+            return False
+        instruction = self._tracker.instruction(name)
+        is_job = instruction.is_init_job or instruction.is_scheduled
+        is_server = kind_of(hooks.process.config) is ProgramKind.SERVER and not is_job
+        return is_server and _run_time_s(hooks) < self._uptimes_s[name]
 
     def unsettled(self) -> dict[ProcessHooks, str]:
         """Return the processes that should work but do not, each with a description."""

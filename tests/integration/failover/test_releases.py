@@ -248,3 +248,46 @@ def test_unmanaged_programs_keep_running_or_stay_stopped(tmp_path: Path) -> None
         shop.write(other=plain("broken"))
         assert "restarts: manual:manual\n" in shop.update(status=1)
         assert shop.starts() == ["start manual broken alpha", "start manual v1 alpha"]
+        shop.write(other=section("manual", "broken"))
+        assert "removed: off\n" in shop.update(status=1)
+        assert shop.starts() == ["start manual broken alpha", "start manual v1 alpha"]
+
+
+def test_a_server_that_exits_with_0_is_reverted(tmp_path: Path) -> None:
+    server = "[program:plain]\ncommand = sleep {}\n"
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(other=server.format(1000))
+        shop.run(*UPDATE, "2")
+        shop.write(other=server.format(2))
+        assert_mentions(shop.run(*UPDATE, "9", status=1), "plain has exited", "reverted on alpha")
+
+
+def test_a_rolling_restart_ends_at_a_copy_that_exits_with_0(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db", count=2) as shop:
+        shop.write(other=section("plain", "v1"))
+        shop.update()
+        shop.write()
+        (tmp_path / "release").write_text("sleep 0.3")
+        (tmp_path / "release").replace(tmp_path / "program")
+        assert "exited after" in shop.run("restart", "plain", "--rolling", "1", status=1)
+        assert shop.journal() == ["end plain v1 alpha"]
+
+
+def test_supervisorctl_update_ends_the_trial_of_its_group(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(web="v2")
+        with shop.running(*UPDATE, "600"):
+            shop.wait("start web v2 alpha")
+        shop.write(web="v3")
+        shop.hosts.by_name["alpha"].ctl("update")
+        shop.wait("start web v3 alpha")
+        shop.update("--timeout", "10")
+        assert shop.starts() == ["start web v3 alpha"]
+
+
+def test_an_update_stops_no_program_whose_requirement_is_down(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "db web", web="<requires>:db</requires>", count=1) as shop:
+        shop.run("stop", "shop:db")
+        shop.write(web="v2")
+        assert_mentions(shop.update("--timeout", "2", status=1), "nothing was updated", "shop:db")
+        assert shop.journal() == []

@@ -161,6 +161,7 @@ def test_why_shows_the_state_and_hint_of_each_replica(
             "state": "stopped_by_operator",
             "why": "by hand",
             "details": "",
+            "unmet": [],
             "hint": "start it",
         },
         {
@@ -168,6 +169,7 @@ def test_why_shows_the_state_and_hint_of_each_replica(
             "state": "unschedulable",
             "why": "no address fits",
             "details": "",
+            "unmet": [],
             "hint": "",
         },
     ]

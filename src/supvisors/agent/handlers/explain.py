@@ -91,6 +91,7 @@ def _slot(slot: SlotStatus) -> results.SlotBody:
         "why": slot.text,
         "details": slot.details,
         "hint": slot.hint,
+        "unmet": list(slot.unmet),
     }
 
 

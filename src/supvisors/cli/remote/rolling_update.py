@@ -127,8 +127,9 @@ class Rollout:
         """Update all hosts, and record the result in `outcome`.
 
         Raises:
-            CommandError: the local agent has stopped responding.
+            CommandError: the local agent has stopped responding, or a requirement is down.
         """
+        self._check_requirements()
         were_down = self._down_applications()
         try:
             self._request(self._hosts, "announce")
@@ -153,6 +154,20 @@ class Rollout:
         body = update_rules(self.agent, self.readings, step)
         if body is not None and body["changes"]:
             self.log(f"rules: {result}")
+
+    def _check_requirements(self) -> None:
+        """Refuse to stop a working program that `requires` would keep from starting again."""
+        readings = self.readings.values()
+        started = {name for each in readings for name in (*each["restarts"], *each["new"])}
+        started |= {name.partition(":")[0] for name in started}
+        working = {n for each in readings for n in each["restarts"] if n not in each["failing"]}
+        for name in sorted(working):
+            unmet = {entry for slot in self.agent.why(name)["slots"] for entry in slot["unmet"]}
+            if entry := min(unmet - started, default=""):
+                raise CommandError(
+                    f"nothing was updated, because {name} cannot start again while {entry} is down",
+                    f"start {entry} or stop {name}, and run the update again",
+                )
 
     def _update(self, batch: list[str], step: str, healthy_time_s: float) -> None:
         self.outcome.left = [name for name in self.outcome.left if name not in batch]

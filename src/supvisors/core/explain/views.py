@@ -426,7 +426,8 @@ class Views:
                 is_idle = status.reason is Reason.NOT_REQUESTED
                 text = describe_job(job) if is_idle else f"{text}; {describe_job(job)}"
         reason = status.reason.value
-        return SlotStatus(replica, status.state, reason, text, hint, status.subject, details)
+        unmet = tuple(each.entry for each in outcome.slot.unmet if not each.is_expected)
+        return SlotStatus(replica, status.state, reason, text, hint, status.subject, details, unmet)
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)

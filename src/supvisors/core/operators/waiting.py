@@ -307,7 +307,7 @@ class WaitingRequests:
         if left and request.action in (*_RESTARTS, "drain"):
             return left
         if request.healthy_s and _has_crashed_since(wait, outcome):
-            return f"{name} crashed after its restart. Hint: run 'supvisors tail {name}'"
+            return f"{name} exited after its restart. Hint: run 'supvisors tail {name}'"
         host = request.address or (slot.desired.move.address if request.action == "keep" else "")
         is_named = not host or slot.replica or hosts in ("", host)
         if not is_named and (request.action in _MOVES or not _runs_on(outcome, host)):
@@ -396,11 +396,11 @@ def _is_caused_by(wait: _Wait, outcome: Outcome) -> bool:
 
 
 def _has_crashed_since(wait: _Wait, outcome: Outcome) -> bool:
-    """Return whether a process that a rolling restart has started has crashed."""
+    """Return whether a process that a rolling restart has started has crashed or quit."""
     run = outcome.slot.run
     if run is None or run.generation < wait.timestamp or run.skipped_for:
         return False
-    return run.failures > 0 or run.cause.kind in _AFTER_CRASH
+    return run.failures > 0 or run.has_failed_probation or run.cause.kind in _AFTER_CRASH
 
 
 def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:

@@ -316,8 +316,8 @@ class RunRecord:
 
     @property
     def has_failed_probation(self) -> bool:
-        """Whether it has crashed before the healthy time of its rolling restart was over."""
-        return self.probation_s > 0 and self.failures > 0
+        """Whether it has exited before the healthy time of its rolling restart was over."""
+        return self.probation_s > 0 and (self.failures > 0 or self.phase is Phase.COMPLETED)
 
     @property
     def fence_wait_s(self) -> float:

@@ -381,7 +381,7 @@ class _Plan:
             cause=attempt.cause,
             failures=attempt.failures,
             is_retry=attempt.is_retry,
-            probation_s=attempt.cause.healthy_s,
+            probation_s=0 if slot.rule.wait_exit else attempt.cause.healthy_s,
             previous_address=slot.run.address_left_for(host) if slot.run is not None else "",
         )
         previous = slot.assignment or Assignment(slot.namespec, slot.replica, run)

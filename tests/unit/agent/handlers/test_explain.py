@@ -249,6 +249,7 @@ def test_why_returns_rules_intent_slots_and_transitions() -> None:
                 "reason": "crashed",
                 "why": "it crashed",
                 "details": "",
+                "unmet": [],
                 "hint": "start it",
             }
         ],
