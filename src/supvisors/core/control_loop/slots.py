@@ -219,7 +219,8 @@ class Slots:
         if name in slot.candidates:
             return slot
         # It must not fail over to a host that is about to remove it too.
-        doomed = {n for n, each in slot.reports.items() if each.update is UpdateStage.REMOVAL}
+        stages = (UpdateStage.REMOVAL, UpdateStage.REPLACEMENT)
+        doomed = {n for n, each in slot.reports.items() if each.update in stages}
         return replace(slot, candidates=tuple(n for n in slot.candidates if n not in doomed))
 
     def _excluded_runs(self, namespec: str, accepted: Container[str]) -> Iterator[RunRecord]:
