@@ -15,7 +15,7 @@ from supvisors.plugin.tap.process_hooks import ProcessHooks, find_hooks, monoton
 from supvisors.supervision.runs.tracker import RunTracker
 
 #: How much of each log of a failed process is reported.
-OUTPUT_BYTES_MAX: Final = 2000
+OUTPUT_BYTES_MAX: Final = 4000
 
 
 class Condition(NamedTuple):
@@ -159,5 +159,6 @@ class Trial:
             end, current_id = log.end()
             offset = max(end - OUTPUT_BYTES_MAX, start if file_id == current_id else 0)
             with suppress(OSError):
-                texts.append(log.read(OUTPUT_BYTES_MAX, offset, 0).text.strip("\n"))
+                text = log.read(OUTPUT_BYTES_MAX, offset, 0).text.strip("\n")
+                texts.append(text.split("\n", 1)[-1] if offset > start else text)
         return "\n".join(filter(None, texts))

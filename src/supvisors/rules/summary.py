@@ -79,6 +79,8 @@ def _describe(
         if others and len(programs) > 1:
             is_or_are = "is" if len(others) == 1 else "are"
             text += f" {_listed(others, 'and')} {is_or_are} restarted in place."
+    elif not any(each.single for each in restarted.values()):
+        return f"{name} has a copy on each allowed host, which is restarted in place."
     else:
         text = f"Each process of {name} moves alone, if its host fails or if it keeps failing."
     if one_shots:  # a server with `autorestart = false` is one too, which may be a surprise

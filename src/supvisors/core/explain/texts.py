@@ -241,7 +241,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "run 'supvisors enable {subject}'",
     ),
     (State.READY, Reason.ROLLING_RESTART_FAILED): (
-        "it was not restarted, because {subject} failed in the rolling restart",
+        "it was not restarted on {host}, because {subject} failed in the rolling restart",
         "fix {subject}, then repeat the rolling restart",
     ),
     (State.READY, Reason.REQUIREMENT): (

@@ -362,6 +362,9 @@ class Views:
             if not why and is_foreign and outcome is not None:
                 rule_name = texts.local_rule(outcome.slot, outcome.status.cause)
                 why = f"is not the host that {rule_name} allows"
+            if slot.update and slot.run is not None and not (slot.live_runs or slot.replica):
+                is_tried = address.name == slot.run.address
+                why = "" if is_tried else why or "is not used until the update is finished"
             places.append((address.name, why))
         newest = process.newest_info
         return ProcessExplanation(
