@@ -109,6 +109,8 @@ def update(
         with waiting_for("the hosts to update") as show:
             rollout = Rollout(agent, readings, outcome, timeout_s, show, log)
             rollout.run(at_a_time=rolling, healthy_time_s=healthy_time_s, reverts=not no_revert)
+    except KeyboardInterrupt:
+        raise CommandError("the update was interrupted", "repeat it to complete it") from None
     finally:
         if as_json:
             _print_json({**responses.as_json(), "rules": rule_lines, **asdict(outcome)})

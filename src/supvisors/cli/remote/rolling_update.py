@@ -129,12 +129,10 @@ class Rollout:
         Raises:
             CommandError: the local agent has stopped responding, or a requirement is down.
         """
-        self._check_requirements()
         were_down = self._down_applications()
         try:
             self._request(self._hosts, "announce")
-            is_resumed = any(each["unfinished"] for each in self.readings.values())
-            self._update_rules("resume" if is_resumed else "apply", "updated")
+            self._apply_rules()
             steps = batches(self.readings, at_a_time)
             is_repair = steps and self.readings[steps[0][0]]["failing"]
             if self._begun and not is_repair:
@@ -149,6 +147,18 @@ class Rollout:
             self._record_failures(error.failures)
             if reverts and error.is_bad_release:
                 self._revert()
+
+    def _apply_rules(self) -> None:
+        """Store the new rules, unless a changed program could not start under them."""
+        is_resumed = any(each["unfinished"] for each in self.readings.values())
+        self._update_rules("resume" if is_resumed else "apply", "updated")
+        try:
+            self._check_requirements()
+        except CommandError:
+            if not is_resumed:
+                self._update_rules("revert", "reverted")
+                self._send(self._hosts, "finish")
+            raise
 
     def _update_rules(self, step: str, result: str) -> None:
         body = update_rules(self.agent, self.readings, step)
