@@ -14,6 +14,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from supvisors.agent.dump import Dump
+from supvisors.core.explain.predicted_requires import resolve
 from supvisors.core.protocol.records import Assignment, Cause, RunRecord
 from supvisors.core.reconciler.model import (
     Application,
@@ -25,7 +26,6 @@ from supvisors.core.reconciler.model import (
     Status,
 )
 from supvisors.core.reconciler.reconcile import reconcile
-from supvisors.core.reconciler.requires import resolve
 from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Origin, Phase, ProgramReport, Run
 
 #: The last line of the description if the calls never reach a stable state.

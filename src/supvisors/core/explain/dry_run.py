@@ -14,6 +14,7 @@ from supvisors.core import rejections
 from supvisors.core.control_loop.jobs import reconcile_with_jobs
 from supvisors.core.control_loop.loop import ORDERED_SLOTS_MAX, class_of
 from supvisors.core.explain import texts
+from supvisors.core.explain.predicted_requires import requirements_of, resolve
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import CauseKind, Key
 from supvisors.core.reconciler.model import (
@@ -34,7 +35,7 @@ from supvisors.core.reconciler.model import (
     Unmet,
 )
 from supvisors.core.reconciler.moves import EVACUATIONS
-from supvisors.core.reconciler.requires import entries_of, requirements_of, resolve
+from supvisors.core.reconciler.requires import entries_of
 from supvisors.core.view import ClusterView
 from supvisors.domain.immutable import replace
 from supvisors.domain.model import (

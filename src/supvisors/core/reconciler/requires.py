@@ -6,7 +6,7 @@ An *entry* is the name of an application or a namespec. A *dependent* is a progr
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import Final
@@ -14,17 +14,15 @@ from typing import Final
 from supvisors.core.protocol.records import CauseKind
 from supvisors.core.reconciler.model import (
     IN_PROGRESS,
-    Application,
     Cluster,
     HostState,
     Outcome,
-    Result,
     Slot,
     State,
     Unmet,
 )
 from supvisors.domain.model import FAILED_HEALTH, ApplicationRule, ProcessRule
-from supvisors.domain.runs import ACTIVE_PHASES, HealthState, Phase
+from supvisors.domain.runs import HealthState
 
 #: How often entries are computed again from results that depend on other entries. Each pass follows
 #: a chain of `requires` one step further.
@@ -272,64 +270,6 @@ class Requirements:
         for other, names in self._entries.items():
             if 0 < self._application_rule(other).start_sequence < sequence:
                 yield from names
-
-
-def requirements_of(applications: Sequence[Application]) -> Requirements:
-    """Return the entries of a snapshot of all applications, without their standings."""
-    rules = {slot.namespec: slot.rule for each in applications for slot in each.slots}
-    managed = {each.record.name: each.rule for each in applications if each.is_managed}
-    requirements = Requirements(
-        lambda name: rules.get(name) or ProcessRule(),
-        lambda name: managed.get(name) or ApplicationRule(),
-    )
-    for namespec in rules:
-        requirements.add_dependent(namespec)
-    return requirements
-
-
-def resolve(
-    cluster: Cluster,
-    applications: Sequence[Application],
-    reconcile: Callable[[Cluster, Application], Result],
-) -> Sequence[Application]:
-    """Return a snapshot of all applications with the unmet entries that follow from its reports.
-
-    A snapshot does not show the processes of other applications than its managed ones, so entries
-    that name them keep their state.
-    """
-    requirements = requirements_of(applications)
-    managed = {each.record.name for each in applications if each.is_managed}
-
-    def complete(slot: Slot) -> Slot:
-        if not slot.rule.requires:
-            return slot
-        completed = requirements.complete(slot)
-        unmet = [each for each in completed.unmet if _application_of(each.entry) in managed]
-        unmet += (each for each in slot.unmet if _application_of(each.entry) not in managed)
-        return replace(completed, unmet=tuple(unmet))
-
-    for _ in range(PASSES_MAX if requirements.dependents else 0):
-        for application in applications:
-            if application.record.name in requirements.applications:
-                for outcome in reconcile(cluster, application).outcomes:
-                    slot = outcome.slot
-                    standing = slot_standing(cluster, outcome, _reported(cluster, slot))
-                    requirements.put(slot.namespec, slot.replica, standing, slot.program)
-        before = list(applications)
-        applications = [replace(each, slots=tuple(map(complete, each.slots))) for each in before]
-        if applications == before:
-            break
-    return applications
-
-
-def _reported(cluster: Cluster, slot: Slot) -> dict[str, Standing]:
-    return {
-        host: process_standing(
-            cluster.host(host).state, run.health, is_running=run.phase is Phase.RUNNING
-        )
-        for host, report in slot.reports.items()
-        if (run := report.run) is not None and run.phase in ACTIVE_PHASES
-    }
 
 
 def _importance(rule: ProcessRule) -> int:
