@@ -206,7 +206,7 @@ class _Application:
         if self._starting is StartingStrategy.LOCAL:
             problem = "starting_strategy is LOCAL, which restarts a program only where it ran"
             yield _Cause(Reason.LOCAL, problem, "Choose another starting_strategy")
-        if rule.running_failure_strategy in _IGNORE_LOSS:
+        if rule.running_failure_strategy in _IGNORE_LOSS and not rule.schedule:
             problem = "running_failure_strategy is CONTINUE (the default), which restarts nothing"
             if (strategy := rule.running_failure_strategy) is not RunningFailureStrategy.CONTINUE:
                 problem = f"running_failure_strategy is {strategy}, which acts only on a crash"
