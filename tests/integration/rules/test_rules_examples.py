@@ -17,7 +17,7 @@ import pytest
 from lxml import etree
 
 from supvisors.cli.demo import shop
-from supvisors.cli.setup.starter_rules import starter_rules, with_example
+from supvisors.cli.setup.starter_rules import starter_rules
 from supvisors.domain.model import CheckKind
 from supvisors.rules import ClusterRules, parse_rules
 from tests.support.cli.harness import run
@@ -36,7 +36,7 @@ def _examples() -> Iterator[tuple[str, str]]:
         yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
     yield "demo", shop.RULES.format(database="beta, gamma, alpha", printer="alpha")
-    written = with_example(starter_rules(["mine"])).decode()
+    written = starter_rules(["mine"]).decode()
     yield "init", re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", written)  # as it instructs
 
 

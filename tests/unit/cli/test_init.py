@@ -32,7 +32,7 @@ def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path:
     assert "[supvisors]" in (tmp_path / "conf.d/supvisors.conf").read_text()
     for fact in (
         "my--app",
-        "supvisors-rules.xml",
+        "failover = together",
         "supvisors-example.conf",
         "cluster invite",
         "witness",
@@ -41,7 +41,7 @@ def test_writes_a_separate_file_and_leaves_existing_programs_unmanaged(tmp_path:
     target = key_target_of(str(conf))
     assert (target.settings.local.name, target.store.has_own()) == ("first", True)
     rules = (tmp_path / "supvisors-rules.xml").read_bytes()
-    assert list(parse_rules(rules, "", None)[0].applications) == ["example"]
+    assert not parse_rules(rules, "", None)[0].applications
     enabled = rules.replace(b"  <!--\n", b"").replace(b"  -->\n", b"")
     assert parse_rules(enabled, "", None)[0].is_managed("my--app")
     checked = json.loads(run("check", "--json", conf).stdout)
@@ -58,7 +58,7 @@ def test_a_second_run_changes_nothing_but_can_add_the_example(tmp_path: Path) ->
     check_one_line(init(conf, "--name", "other"), 1, "already set up", "address_list")
     assert init(conf, "--example").returncode == 0
     changed = {path.name for path, _ in snapshot(tmp_path).items() - before.items()}
-    assert changed == {"supvisors-example.conf", "supvisors-rules.xml"}
+    assert changed == {"supvisors-example.conf"}
 
 
 def test_json_lists_the_changed_files_and_none_on_a_second_run(tmp_path: Path) -> None:

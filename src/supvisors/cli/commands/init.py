@@ -7,7 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, redirect_stdout, suppress
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from typing import Annotated, Final
 
 import typer
@@ -24,19 +24,19 @@ from supvisors.cli.remote import activate
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.setup.conf_option import ConfOption, Web
 from supvisors.cli.setup.file_change import FileChange, content_of
-from supvisors.cli.setup.host_setup import EXAMPLE_GROUP, HostSetup
+from supvisors.cli.setup.host_setup import HostSetup
 from supvisors.cli.setup.key_target import KeyTarget
 from supvisors.cli.setup.marked_block import INIT, JOIN
 from supvisors.cli.setup.section import examine_rules
-from supvisors.cli.setup.starter_rules import starter_rules, with_example
+from supvisors.cli.setup.starter_rules import starter_rules
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.setup.web_setup import web_or_default
 from supvisors.cli.show.question import YesOption
 from supvisors.client.errors import CommandError
-from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
+from supvisors.config import AddressEntry, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.daemon.host_facts import host_facts, reachable_address
-from supvisors.rules import ClusterRules, find_files, parse_rules
+from supvisors.rules import find_files
 from supvisors.storage.directory_check import LOST_KEY_HINT
 from supvisors.storage.record_file import ROSTER
 
@@ -71,7 +71,7 @@ def init(
     there is none. It also creates this host's key and a commented rules file, and enables the web
     UI. It shows the changes and asks before it makes them. Running it again is safe.
 
-    Your existing programs stay under supervisord's control until you name them in the rules file.
+    Your existing programs stay under supervisord's control until you add 'failover' to them.
     Do not run this command on the other hosts: add them with 'supvisors cluster invite'.
     """
     with redirect_stdout(sys.stderr if as_json else sys.stdout):
@@ -155,13 +155,13 @@ def _plan(
 ) -> tuple[list[FileChange], KeyTarget]:
     is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
     options, target = (_existing_host if is_set_up else _new_host)(setup, name, host_port)
-    rules = _rules_change(setup, target.settings, example=example)
+    rules = _rules_change(setup, target.settings)
     _check_web_is_not_reduced(setup, web)
     web = (web or Web.OFF) if is_set_up else web_or_default(web)
     block = JOIN if setup.has_block(JOIN) else INIT
     changes = setup.plan(block, options, rules=rules, example=example, web=web)
     if not is_set_up and os.path.exists(setup.rules_file):
-        _valid_rules(setup.rules_file, setup.planned)
+        _check_rules(setup.rules_file, setup.planned)
     return changes, target
 
 
@@ -246,8 +246,8 @@ def _check_no_old_cluster(target: KeyTarget) -> None:
         )
 
 
-def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> FileChange | None:
-    """Return the edit that creates the rules file or adds the example application, or None."""
+def _rules_change(setup: HostSetup, settings: Settings) -> FileChange | None:
+    """Return the edit that creates the rules file, or None after checking an existing file."""
     file = settings.rules_file
     if file is None:
         return None
@@ -256,24 +256,21 @@ def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> Fil
         problem = f"the rules file {file} is missing"
         raise CommandError(problem, "copy it from another host of the cluster")
     if before is None:
-        rules = starter_rules([each for each in setup.reading.processes if each != EXAMPLE_GROUP])
-        return FileChange(file, None, with_example(rules) if example else rules)
-    if _valid_rules(file, None).is_managed(EXAMPLE_GROUP) or not example:
-        return None
-    after = with_example(before)
-    with suppress(ConfigError):
-        if parse_rules(after, file, None)[0].is_managed(EXAMPLE_GROUP):
-            return FileChange(file, before, after)
-    problem = f"cannot add the example to {file}, because it does not end with </root>"
-    raise CommandError(problem, "end the file with that tag, or leave out --example")
+        return FileChange(file, None, starter_rules(_without_options(setup)))
+    _check_rules(file, None)
+    return None
 
 
-def _valid_rules(file: str, reading: ParsedConf | None) -> ClusterRules:
+def _without_options(setup: HostSetup) -> list[str]:
+    """Return the existing groups that do not have the option `failover`."""
+    return [name for name in setup.reading.processes if name not in setup.reading.rule_sections]
+
+
+def _check_rules(file: str, reading: ParsedConf | None) -> None:
     found = examine_rules(file, reading)
     if found.rules is None:
         problem = "the existing rules file has errors, so no file was changed"
         raise CommandError(f"{problem}: {' '.join(map(str, found.faults))}")
-    return found.rules
 
 
 def _show_changes(
@@ -345,19 +342,18 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
     print()
     files = find_files(settings)
     rules = examine_rules(files[0], None, *files[1:]).rules if files else None
-    unmanaged = [g for g in setup.reading.processes if rules is None or not rules.is_managed(g)]
+    unmanaged = [g for g in _without_options(setup) if rules is None or not rules.is_managed(g)]
     if unmanaged:
         names = ", ".join(unmanaged[:_NAMES_SHOWN_MAX])
         if len(unmanaged) > _NAMES_SHOWN_MAX:
             names += ", ..."
         print(f"Supvisors does not start, stop or move your existing programs ({names}).")
         print("If several hosts start the same program, each keeps running its own copy.")
-        guide = settings.rules_file or "docs/rules.md"
-        print(f"To run one copy with failover, follow the steps in {guide}.")
+        print("To run one copy with failover, add 'failover = together' to its group or program")
+        print("on every host, and run 'supvisors cluster update'.")
     if example:
         how = "its marked lines from " if setup.example_file == setup.file else ""
-        print(f"To remove the example later, delete its <application> in {settings.rules_file}")
-        print(f"and run 'supvisors rules apply'. Then delete {how}{setup.example_file}")
+        print(f"To remove the example later, delete {how}{setup.example_file}")
         print("on every host, and run 'supvisors cluster update'.")
     if not leaves_loopback(settings.local):
         print(f"Other machines cannot reach {settings.local.host}, the address of this host.")

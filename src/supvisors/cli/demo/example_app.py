@@ -21,6 +21,11 @@ from typing import Final
 WEB_ADDRESS: Final = ("127.0.0.1", 8470)
 DATABASE_ADDRESS: Final = ("127.0.0.1", 8471)
 TIMEOUT_S: Final = 5
+_HEALTH: Final = "http=http://{}:{}/health".format(*WEB_ADDRESS)
+RULE_OPTIONS: Final = {
+    "database": ("readiness = log=listens",),
+    "web": ("requires = :example_db", f"readiness = {_HEALTH}", f"liveness = {_HEALTH}"),
+}
 
 
 class _Server(ThreadingTCPServer):
@@ -32,6 +37,10 @@ class _Page(BaseHTTPRequestHandler):
     timeout = TIMEOUT_S
 
     def do_GET(self) -> None:
+        if self.path == "/health":  # not logged, and not counted as a visit
+            self.send_response_only(HTTPStatus.OK)
+            self.end_headers()
+            return
         try:
             with socket.socket() as database:
                 database.settimeout(TIMEOUT_S)

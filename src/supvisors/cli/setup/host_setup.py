@@ -332,10 +332,12 @@ class HostSetup:
                 problem = f"cannot add the example, because the configuration has [{section}]"
                 raise CommandError(problem, "run this command without --example")
         lines = [f"[group:{EXAMPLE_GROUP}]", f"programs = {', '.join(EXAMPLE_PROGRAMS)}"]
+        lines += ["failover = together"]
         for name, role in EXAMPLE_PROGRAMS.items():
             command = shlex.join([sys.executable, "-I", example_app.__file__, role])
             lines += ["", f"[program:{name}]", f"command = {_escape(command)}"]
             lines += ["autostart = false", "autorestart = false", "redirect_stderr = true"]
+            lines += example_app.RULE_OPTIONS[role]
         return lines
 
     @cached_property
