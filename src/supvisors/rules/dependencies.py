@@ -41,7 +41,7 @@ def check_dependencies(rules: ClusterRules, diagnostics: Diagnostics) -> None:
     """Report cycles, and entries that start later than the processes that wait for them."""
     # For each rule, the rules that it waits for, and the entry that is the reason.
     graph: dict[_Node, dict[_Node, str]] = {}
-    late: dict[tuple[int, str, str], str] = {}
+    late: dict[tuple[int, str, str], tuple[str, _Node]] = {}
     for application in rules.declared:
         for node in (_node(application, each) for each in (None, *application.programs)):
             for entry in node.rule.requires:
@@ -49,9 +49,11 @@ def check_dependencies(rules: ClusterRules, diagnostics: Diagnostics) -> None:
                     graph.setdefault(node, {}).setdefault(target, entry)
                     if problem := _why_late(node, target, entry):
                         line, path = locate_entry(application, node.program, entry)
-                        late.setdefault((line, path, entry), problem)
-    for (line, path, entry), problem in late.items():
+                        late.setdefault((line, path, entry), (problem, target))
+    for (line, path, entry), (problem, target) in late.items():
         hint = "Give the entry a start_sequence that is not higher, or remove it from <requires>"
+        if target.rule.schedule:
+            hint = "Remove it from <requires>, or require an init job with <wait_exit> instead"
         diagnostics.add_error(line, path, problem, hint, entry)
     _report_cycles(dict(graph), diagnostics)
     if not late and _find_cycle(graph) is None:
@@ -77,6 +79,8 @@ def _targets(rules: ClusterRules, own: ManagedApplication, entry: str) -> Iterat
 
 def _why_late(node: _Node, target: _Node, entry: str) -> str:
     """Return why `target` starts only after `node` has started, or '' if it does not."""
+    if target.rule.schedule and node.rule.start_sequence > 0:
+        return f"{entry} is a scheduled job, so {node.path} would stay down until that is due"
     if target.application is node.application:
         kind = "program"
         own = node.rule.start_sequence

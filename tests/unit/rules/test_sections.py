@@ -119,6 +119,12 @@ def test_an_application_cannot_have_rules_in_both_places(tmp_path: Path) -> None
         from_options(tmp_path, shop(), '<application name="shop"/>')
 
 
+def test_a_service_cannot_require_a_scheduled_job(tmp_path: Path) -> None:
+    job = "[program:job]\ncommand = true\nfailover = spread\nschedule = 0 0 * * *\n"
+    with pytest.raises(ConfigError, match=r"shop.conf:7: .*scheduled job"):
+        from_options(tmp_path, shop(web="requires = job:job") + job)
+
+
 def test_ignored_options_cause_warnings(tmp_path: Path) -> None:
     text = shop(web="readiness = tcp=80\nstartsecs = 1\nredirect_stderr = 1\nstartretries = 1")
     assert not list(ignored_option_warnings(read(tmp_path, text)))

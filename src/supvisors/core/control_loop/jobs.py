@@ -89,7 +89,7 @@ def _reconcile_job(
         status = None
     elif desired.is_unwanted or desired.is_disabled:
         status = own_status(cluster, application, replace(slot, desired=desired, assignment=None))
-    elif not is_due(cluster, slot, start):
+    elif not is_due(cluster, replace(slot, desired=desired), start):
         status = Status(State.STOPPED, Reason.NOT_REQUESTED)
     elif awaited := next(filter(_is_on_its_way, services), None):
         status = Status(State.WAITING, Reason.EARLIER_PROGRAM, awaited.slot.namespec, start)
@@ -106,7 +106,10 @@ def _requests(desired: DesiredState, scheduled: Cause) -> DesiredState:
     """Return a job's desired state with only the starts and restarts that ask for a run."""
     start = desired.start if desired.start.kind in _RUN_NOW else NO_CAUSE
     restart = desired.restart if desired.restart.kind in _RUN_NOW else NO_CAUSE
-    return replace(desired, start=max(start, scheduled), restart=restart, move=NO_CAUSE)
+    requests = replace(desired, start=start, restart=restart, move=NO_CAUSE)
+    if desired.is_stopped:  # even if the stop has reached the master after a scheduled start
+        return requests
+    return replace(requests, start=max(start, scheduled), stop=NO_CAUSE)
 
 
 def _is_on_its_way(service: Outcome) -> bool:

@@ -14,6 +14,7 @@ from supvisors.core.control_loop.slots import Slots, application_of
 from supvisors.core.explain import texts
 from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.records import (
+    APPLICATION_STARTS,
     NO_CAUSE,
     Cause,
     CauseKind,
@@ -169,7 +170,7 @@ class Requests:
     def _start_application(self, request: Request, cause: Cause) -> _Records:
         (name,) = request.names
         outcomes = self._sequenced(name)
-        if _is_running(outcomes):
+        if _is_running(outcomes) and not any(job.is_stopped for job in self._enabled_jobs(name)):
             raise RequestRejectedError("ALREADY_STARTED", f"{name} is already running")
         if not any(outcome.slot.active_run for outcome in outcomes):
             yield from _repeat_init_jobs([outcome.slot for outcome in outcomes], cause)
@@ -188,7 +189,7 @@ class Requests:
                 text = f"{rejections.disabled(slot.namespec)}; nothing of {name} was stopped"
                 raise RequestRejectedError("FAILED", text)
         for process in self._processes.members(name):
-            if process.rule.single and process.awake:
+            if process.rule.single and process.awake and not process.rule.schedule:
                 self._check_fits(self._control_loop.slot(slot_key(process.namespec)))
             yield from self._keep_stopped_replicas(process, cause)
         yield from _forget_arguments(self._sequenced(name), cause)
@@ -232,11 +233,11 @@ class Requests:
     def _sequenced(self, name: str) -> list[Outcome]:
         """Return the current results for an application's programs that have a start sequence.
 
-        The request is rejected if none of them is enabled.
+        The request is rejected if none of them is enabled, and no scheduled job either.
         """
         outcomes = self._control_loop.of_application(name)
         sequenced = [outcome for outcome in outcomes if outcome.slot.rule.start_sequence > 0]
-        if all(outcome.slot.desired.is_disabled for outcome in sequenced):
+        if all(o.slot.desired.is_disabled for o in sequenced) and not self._enabled_jobs(name):
             text = (
                 f"{name} has no process that can be started: each one is disabled or has no "
                 "start_sequence above 0 in the rules; see 'supvisors rules show' and "
@@ -244,6 +245,10 @@ class Requests:
             )
             raise RequestRejectedError("FAILED", text)
         return sequenced
+
+    def _enabled_jobs(self, name: str) -> list[DesiredState]:
+        slots = (outcome.slot for outcome in self._control_loop.of_application(name))
+        return [s.desired for s in slots if s.rule.schedule and not s.desired.is_disabled]
 
     # --- processes -------------------------------------------------------------------------
 
@@ -744,7 +749,8 @@ def _is_started_at(slot: Slot, timestamp: int) -> bool:
     """Return whether the request with this timestamp gives a program or replica a new run."""
     desired = slot.desired
     run = slot.run
-    if desired.is_unwanted or desired.is_disabled:
+    is_only_resumed = slot.rule.schedule and desired.start.kind in APPLICATION_STARTS
+    if desired.is_unwanted or desired.is_disabled or is_only_resumed:
         return False
     is_restarted = desired.restart.timestamp == timestamp
     if run is not None and run.is_active:
@@ -760,7 +766,7 @@ def _is_placed_by(slot: Slot, scopes: Collection[str], cause: Cause) -> bool:
     if slot.replica or slot.desired.is_disabled or slot.desired.is_surplus:
         return False
     if cause.kind is CauseKind.RESTART_APPLICATION:
-        return bool(slot.live_runs)
+        return bool(slot.live_runs) and not slot.rule.schedule
     # A move to a duplicate still takes the program out of its home.
     runs = [slot.run] if slot.run and cause.kind is CauseKind.MOVE else slot.live_runs
     is_there = any(run.is_active and run.address == cause.address for run in runs)

@@ -149,6 +149,8 @@ class WaitingRequests:
         outcomes = list(self._outcomes(wait))
         if not self._has_arrived(wait, outcomes):
             return None
+        resumes_jobs = wait.request.action in ("start_application", "restart_application")
+        outcomes = [each for each in outcomes if not (resumes_jobs and each.slot.rule.schedule)]
         wait.unsettled = [each.slot.key for each in outcomes if not self._has_settled(wait, each)]
         if wait.unsettled:
             return None
@@ -181,6 +183,7 @@ class WaitingRequests:
                 if (
                     is_sequenced
                     or is_restarted
+                    or outcome.slot.rule.schedule
                     or request.action in _STOPS
                     or _is_caused_by(wait, outcome)
                 ):
@@ -256,8 +259,9 @@ class WaitingRequests:
             return run is not None and not self._is_reachable(run)
         if action in _MOVES and any(not each.is_active for each in slot.live_runs):
             return outcome.status.reason is Reason.STOP_OVERDUE
-        if action == "drain" and state is State.READY:  # a duplicate may still be stopping
-            return all(each.is_active or not self._is_reachable(each) for each in slot.live_runs)
+        if action == "drain" and state is State.READY:  # a duplicate or a job may have yet to end
+            ending = (each for each in slot.live_runs if slot.rule.schedule or not each.is_active)
+            return not any(map(self._is_reachable, ending))
         if action in _MOVES and len(slot.live_runs) > 1:
             return not all(map(self._is_reachable, slot.live_runs))
         if state is State.STARTING and action in ("start_process", "restart_process"):

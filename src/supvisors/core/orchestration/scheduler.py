@@ -96,7 +96,7 @@ class Scheduler:
         if run is None or run.is_alive or was_rejected(self._slots.cluster(may_act=True), slot):
             return job
         # A lost host can return with the real result.
-        ended = f"{run.incarnation} {run.run_id} {run.is_presumed}"
+        ended = f"{run.address} {run.incarnation} {run.run_id} {run.is_presumed}"
         if ended == job.ended_run or not job.due_s:  # the first may date from another rule
             return replace(job, ended_run=ended)
         result = _RESULTS.get(run.phase, JobResult.INTERRUPTED)
@@ -132,8 +132,9 @@ class Scheduler:
             return self._skip(job, passed_s, "the previous run has not ended")
         if is_due(self._slots.cluster(may_act=True), slot, job.start):
             missed_s.insert(0, job.start.count)
-        # This timestamp is as low as possible, so that any stop that is still on its way wins.
-        timestamp = max(slot.desired.timestamp, slot.run.generation if slot.run else 0) + 1
+        # A start counts only if its timestamp follows the end of the last run.
+        ended_at = slot.assignment.timestamp if slot.assignment else 0
+        timestamp = max(slot.desired.timestamp, ended_at) + 1
         job = replace(job, start=Cause(timestamp, CauseKind.SCHEDULE, count=latest_s))
         return self._skip(job, missed_s, "a later one is due")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.explain.health import assess_health
+from supvisors.core.protocol.inputs import RequestId
 from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
@@ -21,11 +22,15 @@ RULES = b"""<root><application name="shop">
 </application></root>"""
 
 
+def shop(text: bytes, names: tuple[str, ...] = ("web", "report")) -> ManagedCluster:
+    rules, _ = parse_rules(text, "rules.xml", None)
+    programs = {f"shop:{name}": rules.process("shop", name) for name in names}
+    return ManagedCluster(programs, {"shop": rules.application("shop")})
+
+
 @pytest.fixture
 def cluster() -> ManagedCluster:
-    rules, _ = parse_rules(RULES, "rules.xml", None)
-    programs = {f"shop:{name}": rules.process("shop", name) for name in ("web", "report")}
-    made = ManagedCluster(programs, {"shop": rules.application("shop")})
+    made = shop(RULES)
     assert made.run_for(5) == ["start shop:web at beta"]
     return made
 
@@ -82,3 +87,60 @@ def test_a_suspended_job_resumes_at_its_next_time(
     assert not response.fault
     assert cluster.run_for(55) == [START]
     assert cluster.core.view().warnings == ()
+
+
+def assert_succeeded(cluster: ManagedCluster, request: RequestId) -> None:
+    assert (response := cluster.response(request)) is not None
+    assert not response.fault, response.text
+
+
+def succeed(cluster: ManagedCluster, action: RequestAction, name: str) -> list[str]:
+    request = cluster.ask_master(action, name)
+    commands = cluster.run_for(4)
+    assert_succeeded(cluster, request)
+    return commands
+
+
+@pytest.mark.parametrize("expected", [True, False])
+def test_an_unrelated_command_does_not_end_the_schedule(
+    cluster: ManagedCluster, expected: bool
+) -> None:
+    succeed(cluster, "restart_process", "shop:web")
+    for _ in range(3):
+        assert cluster.run_for(60) == [START]
+        cluster.report_states(JOB, "beta", S.EXITED, expected=expected)
+
+
+def test_a_restart_of_the_application_leaves_a_run_alone(cluster: ManagedCluster) -> None:
+    succeed(cluster, "stop_process", JOB)
+    assert succeed(cluster, "start_process", JOB) == [START]
+    assert JOB not in str(succeed(cluster, "restart_application", "shop"))
+
+
+def test_a_drain_waits_for_the_end_of_a_run(cluster: ManagedCluster) -> None:
+    cluster.run_for(60)
+    request = cluster.ask_master("drain", "beta")
+    cluster.run_for(5)
+    assert cluster.response(request) is None
+    cluster.report_states(JOB, "beta", S.EXITED)
+    assert cluster.run_for(60) == [f"start {JOB} at gamma"]
+    assert_succeeded(cluster, request)
+    cluster.report_states(JOB, "gamma", S.EXITED, expected=False)
+    cluster.run_for(2)
+    assert level(cluster) is HealthLevel.DEGRADED
+
+
+@pytest.mark.parametrize("names", [("report",), ("web", "report")])
+def test_a_start_of_the_application_resumes_a_stopped_job(names: tuple[str, ...]) -> None:
+    cluster = shop(RULES, names)
+    cluster.run_for(5)
+    succeed(cluster, "stop_process", JOB)
+    assert succeed(cluster, "start_application", "shop") == []
+    assert cluster.run_for(55) == [START]
+
+
+def test_the_requirement_of_a_job_does_not_block_its_application() -> None:
+    cluster = shop(RULES.replace(b"<schedule>", b"<requires>db</requires><schedule>"))
+    cluster.run_for(5)
+    succeed(cluster, "stop_application", "shop")
+    assert succeed(cluster, "start_application", "shop") == ["start shop:web at beta"]
