@@ -65,7 +65,11 @@ def _describe(
     checked = {key for key, each in programs.items() if each.readiness or each.liveness}
     required = [key for key, each in restarted.items() if each.required]
     if not restarted:
-        return f"{name} does not move, because its failure strategy restarts no program."
+        return (
+            f"{name} has only scheduled jobs. Each run starts on a host that is available then."
+            if all(each.schedule for each in programs.values())
+            else f"{name} does not move, because its failure strategy restarts no program."
+        )
     if rule.is_colocated:
         faults = ["if its host fails"]
         if names := [key for key in required if key in checked]:

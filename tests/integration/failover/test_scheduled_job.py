@@ -7,7 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.api.control_socket import ClusterSummary
+from supvisors.web.routes.metrics import cluster_samples, exposition
+from supvisors.wire.sync.cluster import Cluster
 from tests.support.cli.harness import run
+from tests.support.live.cluster import QUICK
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed
 from tests.support.messages import assert_mentions
@@ -49,3 +53,50 @@ def test_a_job_runs_once_although_the_master_dies_just_before(tmp_path: Path) ->
         done = run("start", "shop:report", "-c", conf)
         assert done.returncode == 0, done.stderr
         wait_for(lambda: hosts.status(other)["application_health"]["shop"] == "Healthy")
+
+
+def test_commands_for_a_group_neither_run_nor_interrupt_its_jobs(tmp_path: Path) -> None:
+    programs = """
+[group:shop]
+programs = web, report
+failover = together
+[group:cron]
+programs = report
+failover = spread
+[program:web]
+command = sleep 1000
+startsecs = 0
+[program:report]
+command = sh -c 'echo %(group_name)s >> %(here)s/../runs; exec sleep 1000'
+numprocs = 2
+process_name = report%(process_num)d
+startsecs = 0
+schedule = 0 0 29 2 *
+"""
+    with managed(tmp_path, "<root/>", QUICK, programs) as hosts:
+        hosts.start()
+        wait_for(lambda: any(job["next_ms"] for job in hosts.status("alpha")["jobs"]), hosts.logs)
+        conf = hosts.by_name["alpha"].conf
+        for command in (
+            "start shop:report0",
+            "move shop gamma",
+            "restart shop:*",
+            "restart shop --rolling 1 --healthy-time 0",
+            "start shop",
+            "stop cron",
+            "start cron",
+            "restart cron",
+        ):
+            done = run(*command.split(), "-c", conf)
+            assert done.returncode == 0, done.stderr
+        assert (tmp_path / "runs").read_text() == "shop\n"
+        assert "scheduled job" in run("move", "shop:report0", "beta", "-c", conf).stderr
+        assert_mentions(run("rules", "show", "-c", conf).stdout, "SOURCE", "supervisord.conf:")
+
+        for command in ("stop shop", "restart shop:*"):
+            assert run(*command.split(), "-c", conf).returncode == 0
+        wait_for(lambda: all(job["next_ms"] for job in hosts.status("alpha")["jobs"]))
+        jobs = hosts.status("alpha")["jobs"]
+    samples = list(cluster_samples(Cluster(), ClusterSummary(jobs=tuple(jobs))))
+    assert ("job_next_timestamp_seconds", jobs[0]["next_ms"] / 1000, "cron:report0") in samples
+    assert b'supvisors_job_failed{process="cron:report0"} 0.0' in exposition(samples)

@@ -9,9 +9,11 @@ import pytest
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.rule_options import ignored_option_warnings
 from supvisors.config import ConfigError
+from supvisors.domain.runs import ProgramKind
 from supvisors.domain.sections import RULE_OPTIONS
 from supvisors.rules import ClusterRules, parse_files
 from supvisors.rules.checks import CHECK_ELEMENTS
+from supvisors.rules.summary import describe_moves
 from supvisors.rules.table import APPLICATION_ELEMENTS, PROGRAM_ELEMENTS, ElementRow
 from tests.support.live.harness import BASE
 from tests.support.messages import assert_mentions
@@ -123,6 +125,11 @@ def test_a_service_cannot_require_a_scheduled_job(tmp_path: Path) -> None:
     job = "[program:job]\ncommand = true\nfailover = spread\nschedule = 0 0 * * *\n"
     with pytest.raises(ConfigError, match=r"shop.conf:7: .*scheduled job"):
         from_options(tmp_path, shop(web="requires = job:job") + job)
+
+
+def test_the_preview_describes_an_application_of_jobs(tmp_path: Path) -> None:
+    rules = from_options(tmp_path, shop(web="schedule = 0 0 * * *"))
+    assert "scheduled jobs" in describe_moves(rules, {"shop:web": ProgramKind.ONE_SHOT})[0]
 
 
 def test_ignored_options_cause_warnings(tmp_path: Path) -> None:

@@ -239,7 +239,7 @@ def move_process(context: CommandContext, named: str, address: str, wait: bool) 
     For a group, move all of its single-instance processes that are running, or that wait for a host
     that is shut down.
     """
-    statuses = lookup.processes(context.view, named)
+    statuses = _without_jobs(context, lookup.processes(context.view, named))
     singles = (each for each in statuses if not _has_replicas(context, each))
     movable = [each for each in singles if each.addresses or _awaits_host(context, each)]
     targets = _names(movable or statuses)  # the master explains why these cannot be moved
@@ -435,13 +435,23 @@ def _keeps_args(context: CommandContext, targets: Sequence[str], extra_args: str
     return bool(extra_args) and not context.console and all(is_local)
 
 
+def _without_jobs(context: CommandContext, statuses: list[ProcessStatus]) -> list[ProcessStatus]:
+    """Omit the scheduled jobs beside other processes, unless a start has to end their stop."""
+    rules = _rules_of(context, statuses[0].application_name)
+    jobs = {name for name in _names(statuses) if rules[name].schedule}
+    if len(jobs) == len(statuses):
+        return statuses
+    omitted = {n for n in jobs if lookup.desired_state(context.view, "process", n) != "stopped"}
+    return [each for each in statuses if lookup.name_of(each) not in omitted]
+
+
 def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     """Return the namespecs of the matching processes that are not disabled.
 
     Raises:
         CommandRejectedError: no process matches, or all matching ones are disabled.
     """
-    targets = _names(_unordered(context, named))
+    targets = _names(_without_jobs(context, _unordered(context, named)))
     enabled = tuple(
         n for n in targets if lookup.desired_state(context.view, "process", n) != "disabled"
     )
@@ -460,7 +470,7 @@ def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
             server.
     """
     startable = _startable(context, named)
-    targets = _names(lookup.processes(context.view, named))
+    targets = _names(_without_jobs(context, lookup.processes(context.view, named)))
     _check_not_internal(targets)
     return tuple(name for name in targets if name in startable or _is_present(context, name))
 
@@ -563,13 +573,14 @@ def _rules_of(context: CommandContext, application: str) -> dict[str, ProcessRul
 
 
 def start_order(context: CommandContext, application: str) -> dict[str, ProcessRule]:
-    """Return the rules of an application's processes that have a start sequence, by namespec."""
+    """Return the rules of an application's processes that its start concerns, by namespec."""
     rules = _rules_of(context, application)
-    return {name: rule for name, rule in rules.items() if rule.start_sequence > 0}
+    is_group = len(rules) > 1  # the start of a lone job runs it now
+    return {n: r for n, r in rules.items() if r.start_sequence > 0 or (r.schedule and is_group)}
 
 
 def is_ordered(context: CommandContext, application: str) -> bool:
     """Return whether the rules give an application's processes a start or stop order."""
     rules = _rules_of(context, application).values()
     has_stop_order = len({rule.stop_rank for rule in rules}) > 1
-    return has_stop_order or any(rule.start_sequence > 0 for rule in rules)
+    return has_stop_order or bool(start_order(context, application))

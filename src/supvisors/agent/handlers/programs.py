@@ -45,6 +45,7 @@ def start_programs(
     names = lookup.namespecs(context.view, name)
     if not address and (ordered := control.start_order(context, name)):
         names = [each for each, rule in ordered.items() if not rule.wait_exit]
+    names = [each for each in names if not context.rules.process(*each.split(":", 1)).schedule]
     held = ("disabled", "surplus")
     enabled = [n for n in names if lookup.desired_state(context.view, "process", n) not in held]
     host = context.view.local if here and _is_direct(context, name) else address

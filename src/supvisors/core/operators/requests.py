@@ -386,9 +386,10 @@ class Requests:
                     f"--address HOST' and 'supvisors start {name} --address HOST'"
                 )
                 raise RequestRejectedError("FAILED", text)
-            if process.rule.wait_exit:
+            if process.rule.wait_exit or process.rule.schedule:
+                kind = "scheduled" if process.rule.schedule else "wait_exit"
                 text = (
-                    f"{name} cannot be moved, because it is a wait_exit job. Hint: when it has "
+                    f"{name} cannot be moved, because it is a {kind} job. Hint: when it has "
                     f"ended, run 'supvisors start {name} --address {cause.address}'"
                 )
                 raise RequestRejectedError("FAILED", text)
@@ -627,7 +628,8 @@ class Requests:
             _check_apart(s for s in slots if local_host(cluster, application, s, cause))
             if slots and application.rule.is_colocated:
                 names = {slot.namespec for slot in slots}
-                slots = Unit(cluster, application, application.slots).for_request(names, cause)
+                unit = [s for s in application.slots if s.namespec in names or not s.rule.schedule]
+                slots = Unit(cluster, application, unit).for_request(names, cause)
             for slot in slots:
                 self._check_local_host(application, slot, cause)
                 self._check_home(slot, cause.address)

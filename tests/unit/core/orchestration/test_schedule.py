@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.explain.health import assess_health
-from supvisors.core.protocol.inputs import RequestId
 from supvisors.core.protocol.messages import RequestAction
 from supvisors.domain.model import HealthLevel
 from supvisors.domain.model import ProcessState as S
@@ -89,7 +88,7 @@ def test_a_suspended_job_resumes_at_its_next_time(
     assert cluster.core.view().warnings == ()
 
 
-def assert_succeeded(cluster: ManagedCluster, request: RequestId) -> None:
+def assert_succeeded(cluster: ManagedCluster, request: int) -> None:
     assert (response := cluster.response(request)) is not None
     assert not response.fault, response.text
 
