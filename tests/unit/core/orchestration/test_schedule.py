@@ -143,3 +143,11 @@ def test_the_requirement_of_a_job_does_not_block_its_application() -> None:
     cluster.run_for(5)
     succeed(cluster, "stop_application", "shop")
     assert succeed(cluster, "start_application", "shop") == ["start shop:web at beta"]
+
+
+def test_a_start_that_was_lost_with_its_host_is_not_repeated(cluster: ManagedCluster) -> None:
+    cluster.seconds(60)
+    assert START in cluster.pending()
+    cluster.drop_commands()
+    cluster.lose("beta")
+    assert [each for each in cluster.run_for(5) if "gamma" in each] == ["start shop:web at gamma"]
