@@ -130,7 +130,7 @@ class RulesSource:
         """Parse the rules file that is stored in `record`; return None if it is invalid."""
         if (record.data, record.sections) != (self._parsed[0].data, self._parsed[0].sections):
             files = {record.file: text_of(record)}
-            rules = _parse_or_none(files, None, None, _sections_of(record).groups)
+            rules = _parse_or_none(files, None, None, _sections_of(record).effective)
             self._parsed = record, rules and replace(rules, auto_fence_s=auto_s(self._settings()))
         return self._parsed[1]
 
@@ -201,10 +201,11 @@ class RulesSource:
     ) -> CheckedRules:
         try:
             rules, warnings = parse_files(
-                files, self._host_names(), self._settings(), sections=sections.groups
+                files, self._host_names(), self._settings(), sections=sections.effective
             )
             found = validate_rules(rules, self._settings(), processes)
-            warnings += (*found.warnings, *unmatched_programs(rules, processes))
+            from_xml = {n: each for n, each in processes.items() if not sections.groups.get(n)}
+            warnings += (*found.warnings, *unmatched_programs(rules, from_xml))
             if found.problems:
                 raise ConfigError(tuple(found.problems))
         except ConfigError as error:
@@ -296,7 +297,9 @@ class RulesSource:
             is_edited = any(ns >= self._edited_after_ns for _, ns in version)
             if is_edited and version != self._file_digest[0]:
                 files = {path: read_file(path) for path in paths}
-                rules = _parse_or_none(files, settings.rule_names, settings, self.sections.groups)
+                rules = _parse_or_none(
+                    files, settings.rule_names, settings, self.sections.effective
+                )
                 self._file_digest = version, rules.digest if rules is not None else None
         except OSError:
             is_edited = False  # deleting the file is a valid way to use only the stored rules

@@ -34,10 +34,19 @@ class StoredSections(msgspec.Struct, frozen=True):
     Attributes:
         groups: a group whose rules were removed remains here, without sections.
         previous: for the groups that the last `cluster update` has changed, the earlier sections.
+        retired: the sections of removed programs that do not start with their application. A host
+            that still has such a program would otherwise run it as a service.
     """
 
     groups: GroupSections = {}
     previous: GroupSections = {}
+    retired: GroupSections = {}
+
+    @property
+    def effective(self) -> GroupSections:
+        """The sections from which the rules are made."""
+        groups = self.groups.items()
+        return {name: (*each, *self.retired.get(name, ())) for name, each in groups if each}
 
     @classmethod
     def decode(cls, text: str) -> StoredSections:
@@ -69,15 +78,35 @@ class StoredSections(msgspec.Struct, frozen=True):
             CommandRejectedError: the directors disagree.
         """
         if step == "revert":
-            return StoredSections({**self.groups, **self.previous})
+            return StoredSections(
+                {**self.groups, **self.previous}, {}, self._retired(self.previous)
+            )
         written = _agreed(hosts)
         if step == "adopt":
-            return StoredSections({**written, **self.groups}, self.previous)
+            return StoredSections({**written, **self.groups}, self.previous, self.retired)
         undefined = dict.fromkeys(self.groups if has_all_directors else (), ())
         changed = self.differing({**undefined, **written})
         previous = {name: self.groups.get(name, ()) for name in changed}
         previous.update(self.previous if step == "resume" else {})
-        return StoredSections({**self.groups, **changed}, previous)
+        return StoredSections({**self.groups, **changed}, previous, self._retired(written))
+
+    def _retired(self, groups: GroupSections) -> GroupSections:
+        """Return `retired` for the time when these groups have the given sections."""
+        retired = dict(self.retired)
+        before = self.effective
+        for name, sections in groups.items():
+            programs = before.get(name, ())[1:] if sections else ()
+            gone = (each for each in programs if not any(map(each.matches, sections[0].kinds)))
+            retired[name] = tuple(filter(None, map(_as_retired, gone)))
+        return {name: sections for name, sections in retired.items() if sections}
+
+
+def _as_retired(section: Section) -> Section | None:
+    """Return a section with only the options that prevent an automatic start, if it has any."""
+    kept = ("schedule", "timezone", "start_sequence")
+    options = {name: each for name, each in section.options.items() if name in kept}
+    is_automatic = "schedule" not in options and int(options.get("start_sequence", ("1",))[0]) > 0
+    return None if is_automatic else section._replace(options=options)
 
 
 def _agreed(hosts: Mapping[str, GroupSections]) -> GroupSections:

@@ -5,6 +5,7 @@ The plugin collects them without validation, and `rules/sections.py` reads them.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -40,6 +41,10 @@ class Section(NamedTuple):
     process: str = ""
     is_pattern: bool = False
     kinds: Mapping[str, ProgramKind] = {}
+
+    def matches(self, name: str) -> bool:
+        """Return whether this program's section applies to the process with a name."""
+        return bool(re.search(self.process, name)) if self.is_pattern else name == self.process
 
 
 #: By group, its own section and then those of its programs. Without `failover` there are none.

@@ -82,7 +82,9 @@ def _check_address(element: Element, own: Section, diagnostics: Diagnostics) -> 
     address, *interfaces = element.text.split() or [""]
     hint = "Use an unused address of the hosts' subnet, such as 192.0.2.50 or '192.0.2.50 eth0'"
     try:
-        ipaddress.ip_interface(address)
+        ip = ipaddress.ip_interface(address).ip
+        if ip.is_multicast or ip.is_unspecified or ip.is_loopback:
+            reject("a multicast, loopback or wildcard address cannot move", hint)
     except ValueError:
         reject("not an IP address", hint)
     if len(interfaces) > 1:

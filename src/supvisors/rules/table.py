@@ -156,6 +156,8 @@ def _read_schedule(text: str) -> str:
 
 
 def _read_timezone(text: str) -> str:
+    if text == "localtime":
+        raise ValueError("this time zone would depend on which host is the master")
     next_due_s("* * * * *", text, 0)
     return text
 

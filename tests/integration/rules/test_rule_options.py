@@ -90,3 +90,19 @@ def test_rules_are_reverted_and_do_not_judge_the_old_release(
     assert_mentions(update(hosts, 1, "60"), "rules: updated", "rules: reverted")
     assert rule(hosts)["liveness"] == {}
     assert set(starts(tmp_path, "web")[3:]) == {"alpha"}
+
+
+def test_a_job_does_not_run_while_it_is_removed(hosts: LiveCluster, tmp_path: Path) -> None:
+    def shop(*names: str, job: str = "schedule = 0 0 29 2 *") -> str:
+        sections = "".join(program(name, job * (name == "report")) for name in names)
+        group = f"[group:shop]\nprograms = {','.join(names)}\nfailover = together\n"
+        return group + sections.replace("failover = spread", "")
+
+    write(hosts, shop("db", "report"))
+    update(hosts)
+    write(hosts, shop("db"))
+    assert "warning" not in update(hosts)
+    assert starts(tmp_path, "report") == []
+    write(hosts, shop("db", "report", job=""))
+    update(hosts)
+    wait_for(lambda: starts(tmp_path, "report"), hosts.logs)

@@ -104,6 +104,8 @@ def test_a_program_without_a_group_is_an_application(tmp_path: Path) -> None:
         (shop(web="schedule = 61 * * * *"), ("shop.conf:7", "minute", "schedule = 30 2")),
         (shop(web="schedule = 0 0 30 2 *"), ("shop.conf:7", "schedule = 30 2")),
         (shop(web="schedule = 0 0 * * *\nrequired = true"), ("shop.conf:7", "Remove required")),
+        (shop(web="timezone = localtime"), ("shop.conf:7", "master")),
+        (shop("floating_address = 0.0.0.0"), ("shop.conf:4", "wildcard")),
         (shop(web="timezone = Mars"), ("shop.conf:7", "Europe/Paris")),
         (shop(web="failover = spread"), ("shop.conf:7", "[group:")),
         (shop("floating_address = shop", failover="together"), ("shop.conf:4", "192.0.2.50")),
