@@ -15,6 +15,7 @@ from supervisor.supervisorctl import DefaultControllerPlugin
 
 from supvisors.bus import codec
 from supvisors.cli.command_table import import_command
+from supvisors.cli.setup.web_setup import DEFAULT_PORT
 from supvisors.domain.model import AddressState, SupvisorsState
 from tests.support.cli.harness import run_in_new_interpreter
 from tests.support.docs.shell import run
@@ -67,18 +68,31 @@ def test_runbook_has_a_row_for_every_state() -> None:
 
 @pytest.mark.slow
 @pytest.mark.long("live-long")
-def test_playbook_deploys_new_programs(tmp_path: Path) -> None:
+def test_playbook_deploys_one_copy_of_the_example(tmp_path: Path) -> None:
     (book,) = re.findall(r"^```yaml\n(.*?)^```$", TEXT, re.M | re.S)
     (tmp_path / "cluster.yml").write_text(book)
-    (tmp_path / "programs.conf").write_text("[program:radio]\ncommand = sleep 1000\n")
+    # The tutorial's test runs the real programs, which need hosts of their own.
+    shop = (ROOT / "examples/shop.conf").read_text()
+    shop = re.sub(r"(?m)^(floating_address|user|stdout_logfile|readiness|liveness) .*", "", shop)
+    (tmp_path / "shop.conf").write_text(re.sub("command = .*", "command = sleep 1000", shop))
     local = f"ansible_connection=local ansible_python_interpreter={sys.executable}"
-    (tmp_path / "hosts").write_text(f"[supvisors]\nalpha {local}\n")
-    with serving(tmp_path, "[include]\nfiles = conf.d/*.conf\n") as host:
-        words = ("-i", "hosts", "cluster.yml", "--tags", "programs", "-e", f"etc={tmp_path}")
+    with managed(tmp_path, "<root/>", QUICK, "[include]\nfiles = conf.d/*.conf\n") as hosts:
+        lines = [f"{name} {local}" for name in hosts.by_name]
+        (tmp_path / "hosts").write_text("\n".join(["[supvisors]", *lines]))
+        hosts.start()
+        hosts.wait_operation()
+        etc = f"etc={tmp_path}/{{{{inventory_hostname}}}}"
+        words = ("-i", "hosts", "cluster.yml", "--tags", "programs", "-e", etc)
         status, output = run(tmp_path, "ansible-playbook", *words)
         assert status == 0, output
         assert "changed=2" in output
-        assert host.info("radio")["statename"] == "RUNNING"
+        (home,) = copies(hosts, "shop:redis")
+        assert copies(hosts, "shop:web") == copies(hosts, "shop:worker") == [home]
+        assert not copies(hosts, "shop:report")
+
+
+def test_playbook_enables_the_web_ui_with_sign_in() -> None:
+    assert f"http_port = {DEFAULT_PORT}\nhttp_anonymous = none\n" in TEXT
 
 
 @pytest.mark.slow

@@ -135,6 +135,13 @@ def test_tutorial_has_every_command_of_the_quick_start() -> None:
     assert [command for command in commands if command not in tutorial] == []
 
 
+def test_readme_and_tutorial_quote_the_example_file() -> None:
+    example = (ROOT / "examples/shop.conf").read_text()
+    group = example.partition("\n\n")[0]
+    assert f"```ini\n{example}```" in (ROOT / "README.md").read_text()
+    assert f"```ini\n{group}\n```" in (ROOT / "docs/tutorial.md").read_text()
+
+
 def test_link_to_a_missing_heading_fails_the_build(tmp_path: Path) -> None:
     checkout = copy_sources(tmp_path)
     with (checkout / "docs/glossary.md").open("a") as page:

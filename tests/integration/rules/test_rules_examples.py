@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+import tempfile
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -17,12 +18,16 @@ import pytest
 from lxml import etree
 
 from supvisors.cli.demo import shop
+from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.starter_rules import starter_rules
 from supvisors.domain.model import CheckKind
 from supvisors.rules import ClusterRules, parse_rules
+from supvisors.rules.diagnostics import Diagnostics
+from supvisors.rules.document import Element
+from supvisors.rules.sections import application_element
 from tests.support.cli.harness import run
 from tests.support.live.cluster import EVERY_S, LONG, QUICK, LiveCluster, cluster
-from tests.support.live.harness import wait_for
+from tests.support.live.harness import BASE, wait_for
 from tests.support.tree import ROOT
 
 HOSTS = ("alpha", "beta", "gamma")
@@ -30,9 +35,25 @@ HOSTS = ("alpha", "beta", "gamma")
 COPIES = 3
 
 
+def _as_xml(element: Element) -> str:
+    attributes = "".join(f' {name}="{value}"' for name, value in element.attributes.items())
+    content = element.text + "".join(map(_as_xml, element.children))
+    return f"<{element.tag}{attributes}>{content}</{element.tag}>"
+
+
+def _rules_of_options(text: str) -> str:
+    """Return the rules file that is equivalent to the options in Supervisor's sections."""
+    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
+        file.write(BASE.format(user=0) + re.sub(r"(?m)^(user|stdout_logfile) .*", "", text))
+        ((name, sections),) = supervisor_conf.read(file.name).rule_sections.items()
+    return f"<root>{_as_xml(application_element(name, sections, Diagnostics(name)))}</root>"
+
+
 def _examples() -> Iterator[tuple[str, str]]:
     for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))):
         blocks = re.findall(r"^```xml\n(?!<dependency>)(.*?)^```$", page.read_text(), re.M | re.S)
+        options = re.findall(r"^```ini\n(.*?)^```$", page.read_text(), re.M | re.S)
+        blocks += [_rules_of_options(o) for o in options if "failover =" in o and "[program:" in o]
         yield from ((f"{page.name}-{number}", block) for number, block in enumerate(blocks, 1))
     yield from ((file.name, file.read_text()) for file in sorted(ROOT.glob("examples/**/*.xml")))
     yield "demo", shop.RULES.format(database="beta, gamma, alpha", printer="alpha")
@@ -41,7 +62,7 @@ def _examples() -> Iterator[tuple[str, str]]:
 
 
 EXAMPLES = dict(_examples())
-DEFAULT_RUN = "README.md-1"
+DEFAULT_RUN = "rules.md-1"
 
 
 def _application(name: str, strategy: str, **programs: str) -> str:
@@ -141,6 +162,7 @@ class Example:
             for group, names in self.groups.items()
             for name in names
             if not self.rules.process(group, name).wait_exit
+            and not self.rules.process(group, name).schedule
         }
 
     def programs(self) -> str:
@@ -223,7 +245,7 @@ def kill(hosts: LiveCluster, name: str, expected: set[str]) -> dict[str, list[st
 
 
 def test_the_examples_include_the_readme_the_documentation_and_the_example_file() -> None:
-    assert {DEFAULT_RUN, "rules.md-1", "rules.xml"} <= EXAMPLES.keys()
+    assert {DEFAULT_RUN, "README.md-1", "rules.xml"} <= EXAMPLES.keys()
 
 
 @pytest.mark.parametrize("name", EXAMPLES)

@@ -1,7 +1,9 @@
-"""Three Debian hosts that are set up as in the README, and run the service in `shop/`."""
+"""Three Debian hosts that are set up as in the README, and run `examples/shop.conf`."""
 
 from __future__ import annotations
 
+import configparser
+import io
 import shutil
 import tempfile
 import time
@@ -119,12 +121,11 @@ class DrillCluster:
 
 
 def install_shop(host: Host, files: Iterable[Path]) -> None:
-    """Install the Debian package, and the files of a service with its `supervisor.conf`."""
+    """Install the Debian package, and the files of a service."""
     host.run("systemctl disable --now nginx redis-server")
     for file in files:
         host.write(f"/srv/shop/{file.name}", file.read_bytes())
     host.write("supvisors-ng.deb", built_package().read_bytes())
-    host.run("cp /srv/shop/supervisor.conf /etc/supervisor/conf.d/shop.conf")
     host.run("apt install -y ./supvisors-ng.deb")
     host.wait_for("supervisorctl pid")
 
@@ -134,17 +135,28 @@ def _install(host: Host) -> None:
     host.run("systemctl enable --now /srv/shop/panel.service")
 
 
+def _shop_conf(*, is_fast: bool) -> str:
+    """Return the example's file with the drill's additions."""
+    parser = configparser.RawConfigParser()
+    parser.read([ROOT / "examples/shop.conf", SHOP / "additions.conf"])
+    if is_fast:
+        for section in "group:shop", "program:auditor":
+            parser[section]["self_fence"] = "4"
+    text = io.StringIO()
+    parser.write(text)
+    return text.getvalue()
+
+
 def _use_fast_setting(first: Host) -> None:
-    """Set `tick_period`, which the other hosts get when they join, and a short `self_fence`."""
+    """Set `tick_period`, which the other hosts get when they join."""
     first.run(r"sed -i '/^\[supvisors]/a tick_period = 0.25' /etc/supervisor/conf.d/supvisors.conf")
-    first.run("sed -i 's/<self_fence>auto/<self_fence>4/' /srv/shop/rules.xml")
     first.run("supervisorctl reread && supervisorctl restart supvisors")
     wait_until(lambda: status_of(first).get("master"), "the restart of the agent")
 
 
 @contextmanager
 def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
-    """Boot new hosts, form a cluster, and apply the rules of the service."""
+    """Boot new hosts, form a cluster, and deploy the service with one file and one command."""
     root = debian_root("drill", PACKAGES)
     names = ("alpha", "beta", "gamma")
     with ExitStack() as stack:
@@ -160,7 +172,9 @@ def running_cluster(*, is_fast: bool) -> Iterator[DrillCluster]:
             _use_fast_setting(alpha)
         for name in names[1:]:
             alpha.run(f"supvisors cluster invite | ssh {name} supvisors cluster join - --reload")
-        alpha.run("supvisors rules apply /srv/shop/rules.xml --yes")
+        for host in hosts.values():
+            host.write("/etc/supervisor/conf.d/shop.conf", _shop_conf(is_fast=is_fast))
+        alpha.run("supvisors cluster update --yes")
         observer = Observer(hosts)
         with observer.running():
             cluster = DrillCluster(hosts, observer, shared)

@@ -40,6 +40,8 @@ class Drill:
     def run(self) -> None:
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda host: install_shop(host, FILES), self._hosts.values()))
+        for host in self._hosts.values():
+            host.run("cp /srv/shop/supervisor.conf /etc/supervisor/conf.d/shop.conf")
         self._switch_code("0")
         print(ROW.format("DEPLOYMENT", "REQUESTS", "FAILED", "OUTAGE"), flush=True)
         plain_s = self.restart_under_plain_supervisor()

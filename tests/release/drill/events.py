@@ -181,7 +181,7 @@ def frozen_supervisord(cluster: DrillCluster, host: Host) -> None:
 
 def hung_log_disk(cluster: DrillCluster, host: Host) -> None:
     """Move the worker's log to a disk that hangs, which blocks supervisord. Then kill Redis."""
-    log = host.run("ls /var/log/supervisor/celery-stderr*.log")
+    log = "/var/log/supervisor/shop-worker.log"
     reopen_logs = f"kill -USR2 {host.run('supervisorctl pid')}"
     with ExitStack() as stack:
         image = stack.enter_context(tempfile.NamedTemporaryFile()).name

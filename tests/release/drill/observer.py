@@ -20,8 +20,8 @@ from tests.support.debian.hosts import Host
 
 #: The network namespace from which the requests are sent.
 CLIENT = "client"
-PROGRAMS = ("redis", "celery", "gunicorn", "nginx", "supvisors-ip", "mailer", "dashboard")
-#: The floating address in `shop/supervisor.conf`.
+PROGRAMS = ("redis", "celery", "gunicorn", "nginx", "floating_ip", "mailer", "dashboard")
+#: The floating address in `shop/additions.conf`.
 SERVICE_IP = "10.77.0.50"
 UNIT_CGROUP = "system.slice/supervisor.service"
 PANEL_LOG = "/run/panel.log"

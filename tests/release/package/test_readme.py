@@ -1,7 +1,6 @@
 """Every command and code sample of the README works word for word on empty Debian hosts.
 
-The exceptions are the test command itself, and the rules, which
-tests/integration/rules/test_rules_examples.py runs.
+The exceptions are the test command itself, and examples/shop.conf, which test_tutorial.py runs.
 """
 
 from __future__ import annotations

@@ -38,7 +38,14 @@ def assert_failover_after_power_failure(hosts: Mapping[str, Host]) -> None:
     print(f"The application answered {time.monotonic() - began_s:.0f} s after a power failure.")
 
 
-def assert_myapp_stays_on_alpha_when_beta_returns(hosts: Mapping[str, Host]) -> None:
+def deploy_shop(alpha: Host, section: str) -> None:
+    for file in "examples/shop.conf", "examples/shop.py":
+        alpha.write(file, (ROOT / file).read_text().replace("192.0.2", NETWORK))
+    run_page(alpha, section)
+    assert "warning" not in alpha.run("supvisors check")
+
+
+def assert_shop_stays_on_alpha_when_beta_returns(hosts: Mapping[str, Host]) -> None:
     beta = hosts["beta"]
     wait_for(lambda: not beta.is_on, "the shutdown of beta")
     beta.power_off()
@@ -46,7 +53,10 @@ def assert_myapp_stays_on_alpha_when_beta_returns(hosts: Mapping[str, Host]) -> 
     beta.power_on()
     beta.wait_until_booted()
     hosts["alpha"].wait_for("supvisors status --check")
-    assert hosts_running(hosts, "python3 -m http.server.*") == ["alpha"]
+    for command in "redis-server .*", ".*/gunicorn .* shop", "python3 .*shop.py work":
+        assert hosts_running(hosts, command) == ["alpha"]
+    hosts["gamma"].run("supvisors start shop:report")
+    hosts["alpha"].wait_for("grep 'orders shipped: [1-9]' /var/log/supervisor/shop-report.log")
 
 
 def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
@@ -73,9 +83,9 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
 
         run_page(alpha, bring_back)
         assert example_host(hosts) == "beta"
-        run_page(alpha, own_program)
+        deploy_shop(alpha, own_program)
         run_page(alpha, switch_off)
-        assert_myapp_stays_on_alpha_when_beta_returns(hosts)
+        assert_shop_stays_on_alpha_when_beta_returns(hosts)
         run_page(alpha, clean_up)
         for host in hosts.values():
             host.wait_for("supervisorctl pid")
