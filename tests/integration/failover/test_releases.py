@@ -146,7 +146,7 @@ def test_the_order_holds_in_an_update_and_in_a_shutdown(tmp_path: Path) -> None:
 
 
 def test_init_jobs_run_only_if_they_have_changed_or_failed(tmp_path: Path) -> None:
-    with open_shop(tmp_path, "migrate web", count=1) as shop:
+    with open_shop(tmp_path, "db migrate web", count=1) as shop:
         shop.write(web="v2")
         shop.update()
         assert shop.journal("start") == ["start web v2 alpha"]
