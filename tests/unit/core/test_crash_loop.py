@@ -8,6 +8,7 @@ from supvisors.core.protocol.inputs import LocalTick
 from supvisors.core.state import crash_loop
 from supvisors.domain.model import ExitFacts, ProcessInfo
 from supvisors.domain.model import ProcessState as S
+from supvisors.domain.runs import CauseCode, ProcessCause
 from tests.support.core.diagnosis import WEB, shop, warnings
 from tests.support.core.managed import ManagedCluster
 from tests.support.core.stage import LOCAL
@@ -99,6 +100,17 @@ def test_a_stop_or_the_loss_of_the_host_ends_the_warning() -> None:
     assert len(loops(cluster)) == 1
     cluster.lose("beta")
     assert not loops(cluster)
+
+
+def test_a_process_that_returns_from_another_host_leaves_its_old_crashes_behind() -> None:
+    cluster = shop()
+    crash(cluster, TOOL, LOCAL, 50, times=2)
+    cluster.report_states(TOOL, LOCAL, S.EXITED, expected=False)
+    failover = ProcessCause(CauseCode.RECOVERY, previous_address="beta")
+    cluster.report_states(TOOL, LOCAL, S.STARTING, S.RUNNING, cause=failover)
+    assert not loops(cluster)
+    crash(cluster, TOOL, LOCAL, 1, times=3)
+    assert loops(cluster)
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,8 @@ _STOPPED_STATES: Final = frozenset(
 def is_fresh_start(before: ProcessInfo | None, info: ProcessInfo) -> bool:
     """Return whether a process starts for a reason, such as a command, other than its last exit."""
     is_retry = before is not None and before.state is ProcessState.BACKOFF
-    is_restart = info.why.code in (CauseCode.NONE, CauseCode.RECOVERY)
+    has_moved_here = bool(info.why.previous_address)
+    is_restart = info.why.code in (CauseCode.NONE, CauseCode.RECOVERY) and not has_moved_here
     return info.state is ProcessState.STARTING and not is_retry and not is_restart
 
 
