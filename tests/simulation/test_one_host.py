@@ -9,6 +9,7 @@ from typing import Any, Final
 import pytest
 
 from supvisors.agent import handlers
+from supvisors.api.table import SPECS
 from supvisors.core import PeerLimits
 from supvisors.core.protocol.inputs import Input
 from supvisors.core.protocol.outputs import CompleteRequest, Output
@@ -107,7 +108,8 @@ class HostCommandWorld(ScriptedWorld):
         return supervisord
 
     def send(self, method: str, *params: object) -> int:
-        deferred = request_of(_context(self.agent("beta")), method, params)
+        defaults = tuple(each.default for each in SPECS[method].parameters[len(params) :])
+        deferred = request_of(_context(self.agent("beta")), method, params + defaults)
         assert isinstance(deferred, handlers.Deferred)
         self._requests += 1
         self.agent("beta").handle_input(deferred.make_input(self._requests))

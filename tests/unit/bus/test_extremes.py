@@ -72,6 +72,7 @@ from supvisors.core.protocol.records import (
     Director,
     DirectorRecord,
     HostRecord,
+    JobRecord,
     Machine,
     RulesRecord,
     RunRecord,
@@ -127,7 +128,7 @@ def samples() -> list[Any]:
     command = RunCommand(cluster.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)
     location = Location("shop:web", NAME, stopped_at=1)
-    request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1")
+    request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1", replaces=1)
     event = PublishedEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, NAME))
     return [
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
@@ -172,7 +173,7 @@ def table_messages() -> list[TableMessage]:
     version = Version(2, 1, NAME, BOOT)
     records = (
         Assignment("shop:web", "", RunRecord(NAME, "tap-1", 1)),
-        ApplicationRecord("shop"),
+        ApplicationRecord("shop", jobs=(JobRecord("shop:report"),)),
         ClusterRecord(),
         RulesRecord(1),
         HostRecord(NAME, "tap-1", machine=Machine("run", "127.0.0.1", 7000)),
