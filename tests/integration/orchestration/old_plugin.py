@@ -10,6 +10,6 @@ def install(_supervisord: Any) -> object:
     assembly: Any = Assembly
     hello = assembly._hello
     assembly._hello = lambda self: {**hello(self), "has_fence_guard": False}
-    assert hasattr(assembly, "_hook_left_stops")
-    assembly._hook_left_stops = lambda _self: None
+    assert hasattr(assembly, "_hook_fork_and_reap")
+    assembly._hook_fork_and_reap = lambda _self: None
     return object()
