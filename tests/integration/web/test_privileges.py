@@ -47,6 +47,7 @@ redirect_stderr = true
         assert gids in Path(f"/proc/{pid}/status").read_text()
         assert {old.status_of(path) for path in ("me", "/", "/metrics", "openapi.json")} == {200}
         with old.stream() as messages:
+            until(messages, "snapshot")  # an earlier crash would appear only in the snapshot
             fresh.spawn("crash")
             until(messages, "process", statename="FATAL")
         receiver.wait("/ops")
