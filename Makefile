@@ -22,7 +22,7 @@ CORES := $(shell nproc)
 TEST := $(BIN)/python -m tests.support.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist lock lock-java screenshots lint-workflows setup
+.PHONY: help demo lint check test test-all fmt ui docs sim deb clean test-extra test-supervisor-4.2 test-package drill drill-deploy smoke-conda coverage live-long soak fuzz fuzz-clients chaos model bench bench-failover thousand dist audit lock lock-java screenshots lint-workflows setup
 
 ##@ Everyday targets:
 
@@ -170,6 +170,11 @@ dist: $(DEV)  ## build all release files reproducibly in dist/ (needs Debian, JD
 	@sh $(SETUP) java
 	@sh tools/build_dist.sh $(abspath $(BIN))/python $(DEBIAN_PYTHON)
 	@cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS) || { rm -r $(CURDIR)/dist; exit 1; }
+
+audit:  ## look up the bundled libraries in the OSV vulnerability database (needs osv-scanner 2)
+	@mkdir -p build
+	@$(PYTHON) tools/sbom.py build/supvisors.cdx.json
+	osv-scanner scan source --lockfile build/supvisors.cdx.json $(ARGS)
 
 lock: $(DEV)  ## write requirements.lock with exact versions and hashes; ARGS="--upgrade" updates them
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \

@@ -57,6 +57,10 @@ def _run(*command: str | Path, **variables: str) -> str:
     return subprocess.check_output(command, cwd=ROOT, env=environment, text=True)
 
 
+def _show_step(text: str) -> None:
+    print(f"make deb: {text}", flush=True)
+
+
 def _write(path: str | Path, content: str | bytes) -> None:
     data = content.encode() if isinstance(content, str) else content
     file = TREE / path
@@ -69,19 +73,41 @@ def _link(path: Path, target: Path) -> None:
     (TREE / path).symlink_to(os.path.relpath(target, path.parent))
 
 
+def debian_version(version: str) -> str:
+    """Convert a Python version, such as `3.0.0b1`, so that dpkg sorts it as pip does.
+
+    A tilde sorts before everything else, even before the end of the version.
+    """
+    return re.sub(r"(a|b|rc)(?=\d)", r"~\1", version).replace(".dev", "~~dev")
+
+
+def _pip_install(pip: Path, *arguments: str) -> None:
+    """Install packages in the private environment, and show the name of each download."""
+    options = ("--disable-pip-version-check", "--no-deps", "--no-compile")
+    command = (str(pip), "install", *options, "--target", str(TREE / LIBRARIES), *arguments)
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
+        for line in process.stdout or ():
+            if line.startswith("Collecting "):
+                print(f"  {line.split()[1]}", flush=True)
+    if process.returncode:
+        sys.exit("make deb: pip failed; see its error above. The build needs access to PyPI.")
+    shutil.rmtree(TREE / LIBRARIES / "bin")
+
+
 def install_environment(source: str) -> None:
     """Create the private environment, for now with the Supervisor from requirements.lock.
 
     Args:
         source: the path of the Supvisors wheel, or of the directory to build it from.
     """
+    _show_step("preparing pip")
     pip = BUILD / "pip" / "bin" / "pip"
     if subprocess.call([sys.executable, "-m", "venv", pip.parents[1]], stdout=subprocess.DEVNULL):
         sys.exit("make deb: Python's venv module is missing. Run 'apt install python3-venv'.")
-    options = ("--quiet", "--disable-pip-version-check", "--no-deps", "--no-compile")
-    for arguments in ("--require-hashes", "--requirement", "requirements.lock"), (source,):
-        _run(pip, "install", *options, "--target", TREE / LIBRARIES, *arguments)
-        shutil.rmtree(TREE / LIBRARIES / "bin")
+    _show_step("downloading and installing the libraries")
+    _pip_install(pip, "--require-hashes", "--requirement", "requirements.lock")
+    _show_step("installing Supvisors")
+    _pip_install(pip, source)
     # The scripts in bin/ and direct_url.json contain the build path, and RECORD has their hashes.
     for record in (TREE / LIBRARIES).glob("*.dist-info/RECORD"):
         record.with_name("direct_url.json").unlink(missing_ok=True)
@@ -202,18 +228,22 @@ def main() -> None:
     shutil.rmtree(TREE, ignore_errors=True)
     install_environment(sys.argv[1] if sys.argv[1:] else ".")
     (ours,) = importlib.metadata.distributions(name="supvisors-ng", path=[str(TREE / LIBRARIES)])
-    version = re.sub(r"\.?(a|b|rc|dev)(?=\d)", r"~\1", ours.version)  # ~ sorts before the release
+    version = debian_version(ours.version)
     architecture = _run("dpkg", "--print-architecture").strip()
+    _show_step("writing the manual page and the shell completions")
     add_help()
     connect_to_system()
     add_documents(version)
+    _show_step("compiling the bytecode")
     compile_bytecode()
+    _show_step("compressing the package")
     add_control_files(version, architecture)
     dist = ROOT / "dist"
     dist.mkdir(exist_ok=True)
     for older in dist.glob("supvisors-ng_*.deb"):  # the documentation installs supvisors-ng_*.deb
         older.unlink()
-    package = dist / f"supvisors-ng_{version}_{architecture}.deb"
+    # The name has no tilde, because GitHub would rename the download and break SHA256SUMS.
+    package = dist / f"supvisors-ng_{ours.version}_{architecture}.deb"
     _run("dpkg-deb", "--root-owner-group", "-Zxz", "-z2", "--build", TREE, package)
     print(package.relative_to(ROOT))
 

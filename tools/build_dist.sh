@@ -20,13 +20,17 @@ work=$PWD/build/dist
 rm -rf "$result" "$work"
 mkdir -p "$work/source"
 
+echo "make dist: building the source archive"
 "$python" -m hatchling build --target sdist --directory "$work/files"
 cd "$work/source"
 tar --extract --strip-components=1 --no-same-owner --file ../files/*.tar.gz
 
+echo "make dist: building the wheel and the bill of materials"
 "$python" -m hatchling build --target wheel --directory ../files
 "$python" tools/sbom.py ../files/supvisors.cdx.json
+echo "make dist: building the Debian package"
 "$debian_python" -I tools/build_deb.py ../files/*.whl
+echo "make dist: building the Java client"
 mvn --batch-mode --quiet --file clients/java/pom.xml package -Dmaven.test.skip \
     -Dproject.build.outputTimestamp="$SOURCE_DATE_EPOCH"
 cp dist/*.deb clients/java/target/supvisors-client-*.jar ../files
@@ -35,4 +39,5 @@ cd ../files
 sha256sum -- * >../SHA256SUMS
 mv ../SHA256SUMS .
 mv "$work/files" "$result"
+echo "make dist: these files are now in dist/:"
 cat "$result/SHA256SUMS"

@@ -12,6 +12,7 @@ import tomllib
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
+from xml.etree import ElementTree
 
 ROOT: Final = Path(__file__).parents[1]
 
@@ -61,6 +62,22 @@ def page_libraries() -> list[dict[str, Any]]:
     ]
 
 
+def java_libraries() -> list[dict[str, Any]]:
+    """Return the Java client's direct runtime dependencies, which its jars bundle."""
+    pom = ElementTree.parse(ROOT / "clients" / "java" / "pom.xml")
+    properties = {f"${{{each.tag}}}": each.text or "" for each in pom.iterfind("properties/*")}
+    return [
+        _component(
+            "library",
+            f"{each.findtext('groupId')}/{each.findtext('artifactId')}",
+            properties[each.findtext("version", "")],
+            "maven",
+        )
+        for each in pom.iterfind("dependencies/dependency")
+        if each.findtext("scope") != "test"
+    ]
+
+
 def _component(kind: str, name: str, version: str, index: str = "pypi") -> dict[str, Any]:
     purl = f"pkg:{index}/{quote(name)}@{version}"
     return {"type": kind, "bom-ref": purl, "name": name, "version": version, "purl": purl}
@@ -73,7 +90,7 @@ def main() -> None:
     found = re.search(r'__version__ = "(.*?)"', source)
     assert found is not None, f"{project['path']} has no version"
     written = sbom((ROOT / "requirements.lock").read_text(), found[1])
-    for library in page_libraries():
+    for library in [*page_libraries(), *java_libraries()]:
         written["components"].append(library)
         written["dependencies"][0]["dependsOn"].append(library["bom-ref"])
     Path(sys.argv[1]).write_text(f"{json.dumps(written, indent=2)}\n")

@@ -16,7 +16,7 @@ from tests.support.lock_file import entries
 from tests.support.tree import ROOT
 from tools.sbom import sbom
 
-CURE = "run 'make lock'"
+HINT = "run 'make lock'"
 
 
 def needed() -> list[Requirement]:
@@ -47,7 +47,7 @@ def test_every_dependency_is_pinned_within_its_bounds() -> None:
     pinned = entries()
     for requirement in needed():
         version = pinned[requirement.name].partition("==")[2].split()[0]
-        assert requirement.specifier.contains(version), f"{requirement}, not {version}: {CURE}"
+        assert requirement.specifier.contains(version), f"{requirement}, not {version}: {HINT}"
 
 
 def test_every_pin_has_a_hash() -> None:
@@ -55,21 +55,21 @@ def test_every_pin_has_a_hash() -> None:
 
 
 def test_sbom_lists_the_locked_dependencies() -> None:
-    told = sbom((ROOT / "requirements.lock").read_text(), "1.2.3")
-    assert (told["bomFormat"], told["specVersion"]) == ("CycloneDX", "1.6")
-    components = {component["name"]: component for component in told["components"]}
+    written = sbom((ROOT / "requirements.lock").read_text(), "1.2.3")
+    assert (written["bomFormat"], written["specVersion"]) == ("CycloneDX", "1.6")
+    components = {component["name"]: component for component in written["components"]}
     assert components.keys() == entries().keys()
     for name, entry in entries().items():
         hashes = [each["content"] for each in components[name]["hashes"]]
         assert hashes == re.findall(r"sha256:(\w+)", entry)
         assert entry.startswith(f"{name}=={components[name]['version']} ")
-    needs = {each["ref"]: each["dependsOn"] for each in told["dependencies"]}
+    needs = {each["ref"]: each["dependsOn"] for each in written["dependencies"]}
     direct = {components[requirement.name]["bom-ref"] for requirement in needed()}
     assert set(needs["pkg:pypi/supvisors-ng@1.2.3"]) == direct
     assert needs.keys() - {"pkg:pypi/supvisors-ng@1.2.3"} == {
-        c["bom-ref"] for c in told["components"]
+        c["bom-ref"] for c in written["components"]
     }
-    assert "://" not in str(told), "packages may come from any registry"
+    assert "://" not in str(written), "packages may come from any registry"
 
 
 def test_every_maven_artifact_has_a_checksum() -> None:

@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 
 from supvisors import __version__
-from tests.support.debian.hosts import DEBIAN_VERSION, built_package
+from tests.support.debian.hosts import built_package
 from tests.support.tree import ROOT
+from tools.build_deb import debian_version
 
 pytestmark = [pytest.mark.long("test-package"), pytest.mark.slow, pytest.mark.timeout(1800)]
 
@@ -57,7 +58,9 @@ def build(repository: Path, checkout: Path, *, umask: int, time_zone: str) -> Pa
 
 def test_release_has_all_files_and_their_checksums() -> None:
     package = built_package(ROOT / "dist")
-    assert package.name.startswith(f"supvisors-ng_{DEBIAN_VERSION}_")
+    assert package.name.startswith(f"supvisors-ng_{__version__}_")
+    field = subprocess.check_output(["dpkg-deb", "--field", package, "Version"], text=True)
+    assert field.strip() == debian_version(__version__)
     jars = ("", "-all", "-plain", "-sources", "-javadoc")
     assert checksums(ROOT / "dist").keys() == {
         package.name,
@@ -68,10 +71,16 @@ def test_release_has_all_files_and_their_checksums() -> None:
     }
 
 
-def test_builds_are_identical_in_another_directory_umask_and_time_zone(tmp_path: Path) -> None:
+def test_builds_are_identical_in_another_directory_umask_and_time_zone(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     repository = tmp_path / "repository"
     commit_working_tree(repository)
     first = build(repository, tmp_path / "a", umask=0o002, time_zone="WEST+11")
+    progress = capfd.readouterr().out
+    assert progress.count("make dist: ") >= 4
+    assert progress.count("make deb: ") >= 5
+    assert "pyzmq" in progress  # the downloads take the longest
     second = build(repository, tmp_path / "another/checkout", umask=0o077, time_zone="EAST-13")
 
     assert checksums(first) == checksums(second)

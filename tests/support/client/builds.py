@@ -14,13 +14,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from packaging.version import Version
+
 from supvisors import __version__
 from tests.support.tree import ROOT
 
 FOLDER = ROOT / "build"
 SOURCE = ROOT / "clients" / "cpp"
-#: CMake accepts no suffix such as ".dev0".
-CMAKE_VERSION = ".".join(__version__.split(".")[:3])
+#: CMake accepts no suffix such as "b1".
+CMAKE_VERSION = Version(__version__).base_version
 
 
 @contextmanager

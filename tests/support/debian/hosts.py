@@ -23,8 +23,6 @@ from tests.support.tree import ROOT
 BOOT = Path(__file__).with_name("boot.sh")
 PACKAGE_DIRECTORY = ROOT / ("dist" if RELEASE == OWN_RELEASE else f"build/deb-{RELEASE}")
 COMMAND_TIMEOUT_S = 600
-#: A version with a tilde sorts before the release.
-DEBIAN_VERSION = re.sub(r"\.?(a|b|rc|dev)", r"~\1", __version__)
 NEXT_VERSION = "99.0.0"
 #: The marks of every test that uses these hosts. The first one also waits for the Debian root.
 MARKS = [
@@ -48,7 +46,7 @@ def next_package(directory: Path) -> Path:
     package = directory / "next.deb"
     subprocess.run(["dpkg-deb", "--raw-extract", built_package(), tree], check=True)
     control = tree / "DEBIAN/control"
-    control.write_text(control.read_text().replace(DEBIAN_VERSION, NEXT_VERSION))
+    control.write_text(re.sub(r"(?m)^Version: .*", f"Version: {NEXT_VERSION}", control.read_text()))
     for file in tree.glob("usr/lib/supvisors/**/supvisors/__init__.py"):
         file.write_text(file.read_text().replace(__version__, NEXT_VERSION))
     subprocess.run(["dpkg-deb", "-Znone", "--build", tree, package], check=True)

@@ -156,6 +156,7 @@ REQUIREMENTS = {
         _can_create_namespaces,
         f"{_apt('iproute2')}, and run the tests as root (a container must be privileged)",
     ),
+    "dpkg": Requirement(_programs("dpkg"), "run the tests on Debian"),
     "mmdebstrap": Requirement(_programs("mmdebstrap"), _apt("mmdebstrap")),
     "debian-12": Requirement(_is_debian_12, "run the tests on Debian 12 with Python 3.11"),
     "release-2.0.0": Requirement(
