@@ -6,6 +6,8 @@ export PYTHON
 DEBIAN_PYTHON := /usr/bin/python3
 # The releases on which `make test-package` tests it: Debian 12 and 13.
 DEBIAN ?= bookworm trixie
+# `make live-long` and `make soak` multiply their repetitions and durations by this whole number.
+SCALE ?= 1
 # The tests start the same programs hundreds of times, so let Python cache their bytecode.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -114,22 +116,11 @@ coverage: setup  ## run the tests with branch coverage, including subprocesses: 
 	@$(BIN)/coverage run -m tests.support.runner $(ARGS); status=$$?; \
 	  $(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status
 
-live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with longer and more frequent faults
-	@sh $(SETUP) net
-	@sh $(SETUP) notify
-	@sh $(SETUP) ui
-	@sh $(SETUP) firefox
-	@sh $(SETUP) java
-	@sh $(SETUP) cpp
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest --target live-long $(ARGS)
+live-long: setup setup-firefox  ## run the slow live tests, with longer faults (40 minutes); for more: SCALE=5
+	@SUPVISORS_LIVE_LONG=$(SCALE) $(TEST) --target live-long $(ARGS)
 
-soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (about two hours)
-	@sh $(SETUP) go
-	@sh $(SETUP) java
-	@sh $(SETUP) cpp
-	@sh $(SETUP) zmq41
-	@sh $(SETUP) http
-	SUPVISORS_SOAK=1 $(BIN)/pytest -rP --target soak $(ARGS)
+soak: setup setup-zmq41  ## run the endurance tests (30 minutes); for more: SCALE=10
+	@SUPVISORS_SOAK=$(SCALE) $(TEST) -rP --target soak $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--targets rules"
 	$(BIN)/python -m tests.stress.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
@@ -211,7 +202,7 @@ setup-%:
 setup-python: $(DEV)
 	@test -d tests/integration/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
 
-setup-http setup-supervisor: $(DEV)
+setup-http setup-supervisor setup-zmq41: $(DEV)
 
 # These builds overlap with the other downloads. The tests rebuild the clients if they are
 # missing or out of date, and report any build error.

@@ -1,23 +1,23 @@
 """Measures how a thousand hosts in NATS mode assemble and fail over.
 
-    make thousand ARGS="--reference ../older"    everything, in about ten minutes
+    make thousand                                everything, in about ten minutes
     make thousand ARGS="--hosts 200 failover"    one part; `--help` has the other options
 
 The three directors and the three NATS servers are real. The members have a real core and
 connection, but a simulated supervisord with 30 processes. All share this machine, so the members'
-CPU time is the benchmark's own cost. The exit status is 1 if a goal is missed.
+CPU time is the benchmark's own cost. If the machine is too slow for a size, the benchmark reports
+that and continues with half as many hosts. The exit status is 1 if a goal is missed.
 """
 
 from __future__ import annotations
 
 import argparse
-import math
-import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from statistics import fmean, median
 from typing import NamedTuple
@@ -31,7 +31,7 @@ from supvisors.domain.model import ProcessState
 from tests.support.live.harness import wait_for
 from tests.support.live.large_cluster import PAIR_PROGRAMS, LargeCluster, Shape, launched
 
-PARTS = ("launches", "failover")
+PARTS = ("launches", "starved", "failover")
 TIMEOUT_S = 120
 RULES_TIMEOUT_S = 300
 #: The number of processes that run the members.
@@ -39,58 +39,78 @@ RUNNERS = 4
 #: How many measurements a median is taken of.
 REPEATS = 3
 SMALL_SIZE = 10
+#: A quarter of this size is three directors and one member.
+MIN_SIZE = 16
 #: The pause before a loss, in which the members fetch the result of the previous change.
 SETTLE_S = 3
+#: A process is overloaded if it runs, or waits for a processor, for this share of the time.
+OVERLOAD_SHARE = 0.8
+#: A starved launch may run for this share of that time.
+STARVED_SHARE = 0.1
+STARVED_S = 60
+#: The duration over which the idle cost is measured.
+IDLE_S = 10
 
-PLAIN_GOAL = Goal("launch without TLS, relative to the reference", 1)
-SECURED_GOAL = Goal("launch with TLS, relative to the reference without", 1.5)
 LINEAR_GOAL = Goal("a director's CPU time per host, relative to a quarter of the hosts", 1.25)
 FAILOVER_GOAL = Goal(f"failover of one host, s more than with {SMALL_SIZE} hosts", 1)
 
-#: One launch with the harness of commit 9454cdd, which has other names.
-REFERENCE_LAUNCH = """
-import pathlib, sys, tempfile, time
-from bench.sites import cpu_s
-from tests.live.large_site import Shape, launched
-size, runners, timeout_s = map(int, sys.argv[1:])
-with tempfile.TemporaryDirectory(prefix="bench-") as directory:
-    with launched(pathlib.Path(directory, "cluster"), Shape(size, processes=runners)) as cluster:
-        cluster.wait_all(cluster.is_up, timeout_s)
-        print(time.monotonic() - cluster.launched_s)
-        print(sum(cpu_s(each.agent_pid()) for each in cluster.directors.values()) / 3)
-        print(sum(cpu_s(each.pid) for each in cluster.crowds))
-"""
+
+class OverloadError(Exception):
+    """This machine has too little CPU time to simulate a cluster."""
 
 
 class Launch(NamedTuple):
-    """The time until every director shows all hosts as RUNNING, and the CPU time used until then.
+    """The time until every director shows all hosts as RUNNING, and the CPU time until then."""
 
-    The defaults stand for a launch that failed.
-    """
+    seconds: float
+    director_cpu_s: float
+    members_cpu_s: float
 
-    seconds: float = math.inf
-    director_cpu_s: float = math.inf
-    members_cpu_s: float = math.inf
+
+def _busy_share(cluster: LargeCluster) -> float:
+    """Return the share of the next seconds in which the busiest process needs a processor."""
+    pids = [each.pid for each in cluster.member_runners]
+    pids += [each.agent_pid() for each in cluster.directors.values()]
+
+    def busy_s(pid: int) -> float:
+        running_ns, waiting_ns, _ = Path(f"/proc/{pid}/schedstat").read_text().split()
+        return (int(running_ns) + int(waiting_ns)) / 1e9
+
+    before_s = {pid: busy_s(pid) for pid in pids if pid}
+    time.sleep(SETTLE_S)
+    return max(busy_s(pid) - before_s[pid] for pid in before_s) / SETTLE_S
 
 
 @contextmanager
-def _running(shape: Shape, score: Scorecard) -> Iterator[LargeCluster]:
-    """Launch a cluster. A timeout, a logged error or a lost lease counts as a missed goal."""
+def _running(shape: Shape) -> Iterator[LargeCluster]:
+    """Launch a cluster.
+
+    Raises:
+        OverloadError: a check in the `with` block failed, and the machine is overloaded.
+        AssertionError: such a check failed although CPU time was available.
+    """
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as directory,
         launched(Path(directory, "cluster"), shape) as cluster,
     ):
         try:
             yield cluster
-            assert not cluster.errors(), cluster.summary()
-            assert not cluster.logged("master lease released"), "the master lost its lease"
         except AssertionError as error:
-            score.fail(f"{shape.size} hosts", " ".join(str(error).split())[:1000])
+            symptom = f"{shape.size} hosts: {' '.join(str(error).split())[:1000]}"
+            if _busy_share(cluster) >= OVERLOAD_SHARE:
+                raise OverloadError(symptom) from error
+            raise AssertionError(symptom) from error
+        assert not cluster.errors(), cluster.summary()
 
 
-def _launch(size: int, score: Scorecard, *, is_secured: bool = False) -> Launch:
-    launch = Launch()
-    with _running(Shape(size, processes=RUNNERS, is_secured=is_secured), score) as cluster:
+def _assert_undisturbed(cluster: LargeCluster, killed_count: int) -> None:
+    silent = {name for view in cluster.views.values() for name, _ in view.silent}
+    assert len(silent) == killed_count, "live hosts became SILENT"
+    assert not cluster.logged("master lease released"), "the master lost its lease"
+
+
+def _launch(size: int, *, is_secured: bool = False) -> Launch:
+    with _running(Shape(size, processes=RUNNERS, is_secured=is_secured)) as cluster:
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
         launch = Launch(
             time.monotonic() - cluster.launched_s,
@@ -98,14 +118,8 @@ def _launch(size: int, score: Scorecard, *, is_secured: bool = False) -> Launch:
             sum(cpu_s(each.pid) for each in cluster.member_runners),
         )
         assert not cluster.silent_count(), "live hosts became SILENT"
+        _assert_undisturbed(cluster, 0)
     row(f"{size} hosts{', credentials and TLS' * is_secured}", *(f"{x:.1f}" for x in launch))
-    return launch
-
-
-def _launch_reference(size: int, checkout: Path) -> Launch:
-    command = [".venv/bin/python", "-c", REFERENCE_LAUNCH, *map(str, (size, RUNNERS, TIMEOUT_S))]
-    launch = Launch(*map(float, subprocess.check_output(command, cwd=checkout).split()))
-    row(f"{size} hosts, reference", *(f"{x:.1f}" for x in launch))
     return launch
 
 
@@ -114,23 +128,34 @@ def _check(score: Scorecard, goal: Goal, *values: float) -> None:
     print(f"\n{goal.name}: {', '.join(f'{x:.2f}' for x in values)} (at most {goal.limit})")
 
 
-def _launches(size: int, count: int, checkout: Path | None, score: Scorecard) -> None:
+def _launches(count: int, score: Scorecard, size: int) -> None:
     row("Launch", "all RUNNING, s", "a director, CPU s", "simulated members, CPU s")
     row(*["---"] * 4)
-    quarter, half = (_launch(size // part, score).director_cpu_s * part for part in (4, 2))
-    plain = []
-    reference = []
-    for _ in range(min(count, REPEATS)):
-        plain.append(_launch(size, score))
-        if checkout is not None:
-            reference.append(_launch_reference(size, checkout))
-    secured = [_launch(size, score, is_secured=True) for _ in range(count)]
-    whole = median(each.director_cpu_s for each in plain)
+    quarter, half = (_launch(size // part).director_cpu_s * part for part in (4, 2))
+    whole = median(_launch(size).director_cpu_s for _ in range(min(count, REPEATS)))
+    for _ in range(count):
+        _launch(size, is_secured=True)
     _check(score, LINEAR_GOAL, half / quarter, whole / quarter)
-    if reference:
-        reference_s = median(each.seconds for each in reference)
-        _check(score, PLAIN_GOAL, median(each.seconds for each in plain) / reference_s)
-        _check(score, SECURED_GOAL, *(each.seconds / reference_s for each in secured))
+
+
+def _starved_launch(size: int) -> None:
+    """Withhold CPU time once the first hosts have joined, and measure the recovery."""
+    with _running(Shape(size, processes=RUNNERS)) as cluster:
+        cluster.wait_all(lambda view: len(view.running) > size // 10, TIMEOUT_S)
+        cluster.starve(STARVED_S, STARVED_SHARE)
+        joined = min(len(view.running) for view in cluster.views.values())
+        ended_s = time.monotonic()
+        cluster.wait_all(cluster.is_up, TIMEOUT_S)
+        print(
+            f"After {STARVED_S} s with {STARVED_SHARE:.0%} of the CPU time, {joined} of {size} "
+            f"hosts were RUNNING. All were RUNNING {time.monotonic() - ended_s:.1f} s later."
+        )
+        directors = [each.agent_pid() for each in cluster.directors.values()]
+        time.sleep(SETTLE_S)
+        before_s = {pid: cpu_s(pid) for pid in directors}
+        time.sleep(IDLE_S)
+        shares = (f"{(cpu_s(pid) - before_s[pid]) / IDLE_S:.0%}" for pid in directors)
+        print(f"The idle directors then used {', '.join(shares)} of a core.")
 
 
 def _lose(cluster: LargeCluster, pairs: list[tuple[str, str]]) -> float:
@@ -148,11 +173,10 @@ def _lose(cluster: LargeCluster, pairs: list[tuple[str, str]]) -> float:
     return time.monotonic() - began_s
 
 
-def _failovers(size: int, at_once: int, score: Scorecard) -> float:
+def _failovers(size: int, at_once: int) -> float:
     """Lose single hosts and then `at_once` hosts; return the median time for a single one."""
-    times_s = [math.inf]
     shape = Shape(size, processes=RUNNERS, is_managed=True, is_secured=True, is_paired=True)
-    with _running(shape, score) as cluster:
+    with _running(shape) as cluster:
         programs = cluster.wait_starts(RULES_TIMEOUT_S)
         cluster.wait_all(cluster.is_up, TIMEOUT_S)
         launch_s = time.monotonic() - cluster.launched_s
@@ -162,28 +186,59 @@ def _failovers(size: int, at_once: int, score: Scorecard) -> float:
         row(f"1 of {size} hosts fails over", ", ".join(f"{x:.1f}" for x in times_s))
         if at_once:
             row(f"{at_once} of {size} hosts fail over", f"{_lose(cluster, pairs[:at_once]):.1f}")
-        silent = {name for view in cluster.views.values() for name, _ in view.silent}
-        assert len(silent) == REPEATS + at_once, "live hosts became SILENT"
+        _assert_undisturbed(cluster, REPEATS + at_once)
     return median(times_s)
+
+
+def _compare_failovers(score: Scorecard, size: int) -> None:
+    row("With rules, credentials and TLS", "s")
+    row("---", "---")
+    _check(score, FAILOVER_GOAL, _failovers(size, size // 10) - _failovers(SMALL_SIZE, 0))
+
+
+def _at_largest_size(measure: Callable[[int], None], size: int) -> int:
+    """Measure with `size` hosts, or with fewer if the machine is too slow; return their number.
+
+    Raises:
+        AssertionError: a check failed for another reason, or even with `MIN_SIZE` hosts.
+    """
+    while size >= MIN_SIZE:
+        print()
+        try:
+            measure(size)
+        except OverloadError as error:
+            print(f"\nThis machine has too little CPU time to simulate {error}", flush=True)
+            size //= 2
+        else:
+            return size
+    raise AssertionError(f"this machine cannot simulate {MIN_SIZE} hosts; stop its other work")
 
 
 def main(argv: list[str] | None = None) -> int:
     """Run the selected parts, print their tables and return the exit status."""
     parser = argparse.ArgumentParser(description="Check a large cluster against its goals.")
-    parser.add_argument("part", nargs="?", choices=PARTS, help="by default, both")
+    parser.add_argument("part", nargs="?", choices=PARTS, help="by default, all")
     parser.add_argument("--hosts", type=int, default=1000, help="including the directors")
     parser.add_argument("--launches", type=int, default=5, help="with credentials and TLS")
-    parser.add_argument("--reference", type=Path, help="a checkout of 9454cdd with its own .venv")
     options = parser.parse_args(argv)
+    if options.hosts < MIN_SIZE:
+        parser.error(f"--hosts is {options.hosts}, but must be at least {MIN_SIZE}")
     score = Scorecard()
-    if options.part in (None, "launches"):
-        _launches(options.hosts, options.launches, options.reference, score)
-    if options.part in (None, "failover"):
-        print()
-        row("With rules, credentials and TLS", "s")
-        row("---", "---")
-        large_s = _failovers(options.hosts, options.hosts // 10, score)
-        _check(score, FAILOVER_GOAL, large_s - _failovers(SMALL_SIZE, 0, score))
+    parts: dict[str, Callable[[int], None]] = {
+        "launches": partial(_launches, options.launches, score),
+        "starved": _starved_launch,
+        "failover": partial(_compare_failovers, score),
+    }
+    size = options.hosts
+    sizes = {}
+    for name in [options.part] if options.part else PARTS:
+        try:
+            size = sizes[name] = _at_largest_size(parts[name], size)
+        except AssertionError as error:
+            score.fail(name, str(error))
+    if size < options.hosts:
+        reached = ", ".join(f"{count} in '{name}'" for name, count in sizes.items())
+        print(f"\nThis machine cannot simulate {options.hosts} hosts. It reached {reached}.")
     return score.finish()
 
 

@@ -19,8 +19,6 @@ from tests.support.sim.faults import Fault
 from tests.support.sim.host import Host
 from tests.support.sim.runs import WORLDS, run_world
 
-pytestmark = pytest.mark.also_in("soak")
-
 CLONE_IP: Final = "10.0.0.99"
 LONG: Final = pytest.mark.long("soak")
 

@@ -6,16 +6,15 @@ asked again. The extra snapshots delay heartbeats, and lost hosts make the snaps
 
 from __future__ import annotations
 
-import os
-
 import pytest
 
+from tests.support.runner.scale import SOAK_SCALE
 from tests.support.sim.crowd import Crowd
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("soak")]
 
-#: `make soak` takes 150.
-SIZE = 150 if os.environ.get("SUPVISORS_SOAK") else 30
+#: The number of hosts. The cost grows with its square.
+SIZE = 50 + 10 * SOAK_SCALE if SOAK_SCALE else 30
 #: The length of one list of thirty processes.
 LIST_BYTES = 7_500
 #: All lists together take a slow agent longer than the inactivity limit.

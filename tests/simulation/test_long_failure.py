@@ -18,13 +18,12 @@ from supvisors.domain.model import ProcessStatus
 from supvisors.journal.system_history import SystemHistory
 from tests.support.checker.history import Action
 from tests.support.rules.harness import book, in_application
+from tests.support.runner.scale import SOAK_SCALE
 from tests.support.sim.faults import Plan
 from tests.support.sim.host import Agent
 from tests.support.sim.scripted_world import ScriptedWorld
 from tests.support.sim.workload import Program, Workload
 from tests.support.web.hooks import Receiver
-
-pytestmark = pytest.mark.also_in("soak")
 
 HOSTS: Final[tuple[str, ...]] = ("alpha", "beta")
 WEB: Final = "shop:web"
@@ -113,12 +112,12 @@ def test_warning_lasts_even_if_the_table_arrives_before_the_event_of_a_failure()
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(HOUR_S)
+@pytest.mark.timeout(HOUR_S * (SOAK_SCALE or 1))
 @pytest.mark.parametrize(
     ("elements", "days"),
     [
-        pytest.param(SPREAD + REQUIRED, 1, id="day"),
-        pytest.param(TOGETHER, 7, id="week", marks=pytest.mark.long("soak")),
+        pytest.param(SPREAD + REQUIRED, 1, id="spread"),
+        pytest.param(TOGETHER, SOAK_SCALE, id="together", marks=pytest.mark.long("soak")),
     ],
 )
 def test_service_that_never_starts_causes_one_report_and_no_growth_and_can_be_stopped(

@@ -14,7 +14,7 @@ from tests.support.sim.host import Agent, Host
 from tests.support.sim.runs import WORLDS, run_world
 from tests.support.sim.world import World
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("soak")]
+pytestmark = pytest.mark.slow
 
 PAUSE_S: Final = 4.0
 #: How soon after a command the master exits: before the commit, or when some hosts have the rules.

@@ -15,7 +15,7 @@ from tests.support.sim import mutants
 from tests.support.sim.replacement import Replaced, ReplacementWorld, run_replacement
 from tests.support.sim.runs import run_world
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("soak")]
+pytestmark = pytest.mark.slow
 
 #: `make test-all` replaces agents after this many steps, for each topology and kind of replacement.
 SAMPLE_SIZE: Final = 3

@@ -21,8 +21,6 @@ from tests.support.sim.trace import Trace
 from tests.support.sim.workload import Program
 from tests.support.sim.world import World
 
-pytestmark = pytest.mark.also_in("soak")
-
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", baseline.TEST_SEEDS)

@@ -16,8 +16,6 @@ from tests.support.sim.runs import run_world
 from tests.support.sim.self_fence import AUTO_S, MESH, NATS, SELF_FENCE_S, STAR, cluster, endings
 from tests.support.sim.world import World
 
-pytestmark = pytest.mark.also_in("soak")
-
 LONG: Final = pytest.mark.long("soak")
 
 

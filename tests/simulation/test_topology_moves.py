@@ -137,7 +137,6 @@ MOVES = [
 
 
 @pytest.mark.parametrize(("source", "target", "first"), MOVES)
-@pytest.mark.also_in("live-long")
 def test_topology_change_affects_no_program_whichever_agents_start_first(
     source: Topology, target: Topology, first: str
 ) -> None:
@@ -158,7 +157,6 @@ def test_topology_change_affects_no_program_whichever_agents_start_first(
     assert cluster.master.view.voters == (HOSTS if target is MESH else DIRECTORS)
 
 
-@pytest.mark.also_in("live-long")
 def test_first_master_in_nats_mode_waits_for_a_director_with_a_newer_copy() -> None:
     cluster = MovingWorld()
     cluster.stop_agents("gamma")
@@ -190,7 +188,6 @@ def test_outdated_table_from_an_earlier_topology_never_replaces_the_current_one(
     assert cluster.master.view.warnings == ()
 
 
-@pytest.mark.also_in("live-long")
 def test_director_without_a_table_does_not_load_an_outdated_nats_stream() -> None:
     cluster = MovingWorld()
     cluster.move(NATS)

@@ -24,14 +24,14 @@ from tests.support.client.languages import commands_of_all, wait_for_events
 from tests.support.live import eventlog
 from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
-from tests.support.soak.processes import IS_LONG
+from tests.support.runner.scale import SOAK_SCALE
 
 pytestmark = pytest.mark.needs("java", "cpp")
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
-ROUNDS: Final = 50 if IS_LONG else 3
+ROUNDS: Final = 5 * SOAK_SCALE
 #: The programs per host that restart continuously. Four give 200 events/s across all hosts.
-FLIPS: Final = 4 if IS_LONG else 2
+FLIPS: Final = 4
 #: The number of events that each client receives between two agent restarts.
 EVENTS: Final = 40
 

@@ -146,7 +146,6 @@ ASKS: Final = [
     ],
     ids=["master", "quorum"],
 )
-@pytest.mark.also_in("live-long")
 def test_cluster_commands_fail_without_a_master_or_a_quorum(
     tmp_path: Path, options: str, missing: str
 ) -> None:

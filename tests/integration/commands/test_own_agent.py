@@ -87,7 +87,6 @@ def shared(module_host: LiveHost) -> LiveHost:
         ("restart_programs", (AGENT, "", "", "", 1)),
     ],
 )
-@pytest.mark.also_in("live-long")
 def test_cluster_commands_cannot_stop_or_restart_the_agent(
     shared: LiveHost, method: str, params: tuple[object, ...]
 ) -> None:

@@ -34,7 +34,6 @@ killasgroup = true
 
 
 @pytest.mark.parametrize("password", [False, True])
-@pytest.mark.also_in("live-long")
 def test_inet_http_server_without_a_password_rejects_cluster_commands(
     host: LiveHost, password: bool
 ) -> None:

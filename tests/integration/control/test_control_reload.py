@@ -8,9 +8,9 @@ from xmlrpc.client import Fault
 
 import pytest
 
-from tests.support.live.cluster import LONG
 from tests.support.live.harness import LiveHost, wait_for
 from tests.support.live.managed import managed, pid_of, programs, wait_copies
+from tests.support.runner.scale import LIVE_SCALE
 
 pytestmark = pytest.mark.slow
 
@@ -26,7 +26,7 @@ RULES: Final = """
   </application>
 </root>
 """
-TIMES: Final = 10 if LONG else 3
+TIMES: Final = 10 * LIVE_SCALE
 
 
 @pytest.mark.long("live-long")

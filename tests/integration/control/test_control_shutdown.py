@@ -23,7 +23,7 @@ from tests.support.live.managed import (
     wait_copies,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 RESTART: Final = Call("restart", (), "cluster restart --yes")
 SHUTDOWN: Final = Call("shutdown", (), "cluster shutdown --yes")

@@ -90,7 +90,6 @@ def test_documented_shell_loop_does_not_let_a_host_supply_the_key_of_another(
 
 
 @pytest.mark.parametrize("page", ["large-clusters.md"])
-@pytest.mark.also_in("live-long")
 def test_documented_nats_shell_loop_rejects_a_changed_or_forged_key(
     page: str, tmp_path: Path
 ) -> None:

@@ -41,7 +41,6 @@ def commands(program: str) -> list[list[str]]:
 
 
 @pytest.mark.parametrize("words", commands("supvisors"), ids=" ".join)
-@pytest.mark.also_in("live-long")
 def test_documented_supvisors_command_is_valid(words: list[str]) -> None:
     name, *rest = words
     app = import_command(name)
@@ -225,7 +224,6 @@ def has_version_warning(hosts: LiveCluster, name: str) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.also_in("live-long")
 def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> None:
     (backup,) = re.findall(r"^\(umask .*\)$", TEXT, re.M)
     names = ("alpha", "beta")

@@ -76,7 +76,6 @@ def test_every_code_block_has_a_tested_language() -> None:
 
 
 @pytest.mark.parametrize(("page", "line"), shell_lines())
-@pytest.mark.also_in("live-long")
 def test_documented_shell_command_succeeds(host: LiveHost, page: str, line: str) -> None:
     assert line.split()[0] in COMMANDS, "a block may only show commands that are run here"
     environment = {

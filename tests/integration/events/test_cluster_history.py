@@ -16,7 +16,7 @@ from tests.support.cli.harness import run
 from tests.support.live.cluster import QUICK, LiveCluster, cluster
 from tests.support.live.harness import wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 RESTARTS = 11
 #: The states of one restart of a program.

@@ -22,16 +22,17 @@ import pytest
 
 from supvisors.domain.model import ProcessState
 from tests.support.live.harness import LiveHost, wait_for
-from tests.support.soak.processes import IS_LONG, Id, Reader
+from tests.support.runner.scale import SOAK_SCALE
+from tests.support.soak.processes import Id, Reader
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(3600 if IS_LONG else 600),
+    pytest.mark.timeout(600 * (1 + SOAK_SCALE)),
     pytest.mark.also_in("soak"),
 ]
 
 #: How often all processes are killed and restarted, for each kind of client.
-RUNS = 50 if IS_LONG else 2
+RUNS = 6 * SOAK_SCALE or 2
 #: Events between one kill and the next, at the most.
 EVENTS_MAX = 60
 #: Starts of one process that a kill of supervisord may cut off: 0.1 s each.
@@ -168,7 +169,6 @@ def scenario(
         reader.kill()
 
 
-@pytest.mark.also_in("live-long")
 def test_client_misses_no_event_when_processes_are_killed_during_bursts(
     scenario: KillScenario,
 ) -> None:

@@ -48,7 +48,6 @@ def _wait_master(hosts: LiveCluster, names: list[str]) -> str:
 @pytest.mark.parametrize(
     ("topology", "signals_all"), [("mesh", False), ("mesh", True), ("star", True), ("nats", True)]
 )
-@pytest.mark.also_in("live-long")
 def test_master_hands_over_and_reports_until_its_programs_have_stopped(
     tmp_path: Path, topology: str, signals_all: bool
 ) -> None:

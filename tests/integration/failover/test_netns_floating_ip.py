@@ -25,7 +25,7 @@ from tests.support.live.lan import CLIENT, Lan
 from tests.support.live.netkeys import make_keys
 from tests.support.live.netns import NETWORK, NetCluster
 
-pytestmark = [pytest.mark.needs("netns"), pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.needs("netns")
 
 NAMES = ("alpha", "beta", "gamma")
 ADDRESS = f"{NETWORK}.50"

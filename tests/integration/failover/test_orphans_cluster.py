@@ -21,7 +21,7 @@ from tests.support.live.cluster import EVERY_S, LiveCluster
 from tests.support.live.harness import alive, wait_for, wait_program
 from tests.support.live.managed import managed, programs, wait_copies
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 RULES = """
 <root>

@@ -1,6 +1,6 @@
 """A flood on any port costs the agent little memory, loses no event, and shows in `status`.
 
-The default test ends each flood as soon as it is reported. The long test runs each for a minute on
+The default test ends each flood as soon as it is reported. The long test runs each for `LONG_S` on
 a new cluster, and prints the figures (pytest -s).
 """
 
@@ -26,11 +26,12 @@ from tests.support.cli.harness import run
 from tests.support.live import zmtp_flooder
 from tests.support.live.cluster import LiveCluster, cluster, now, pause
 from tests.support.live.harness import wait_for
+from tests.support.runner.scale import LIVE_SCALE
 
 pytestmark = pytest.mark.slow
 
 GROWTH_MIB_MAX = 50
-LONG_S = 60
+LONG_S = 10 * LIVE_SCALE
 EVENT_HOST = "127.0.0.9"
 #: The third host of the cluster never starts. The flooder uses its key and its port.
 HOSTS = ("alpha", "beta")
@@ -215,7 +216,7 @@ def test_a_flood_on_each_port_is_disconnected_and_reported(tmp_path: Path) -> No
 
 @pytest.mark.long("live-long")
 @pytest.mark.parametrize("flood", ALL, ids=str)
-def test_one_minute_flood_uses_little_memory_and_loses_no_event(
+def test_sustained_flood_uses_little_memory_and_loses_no_event(
     tmp_path: Path, flood: Flood
 ) -> None:
     with target(tmp_path, flood.has_keys) as flooded:

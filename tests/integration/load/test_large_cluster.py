@@ -10,12 +10,11 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.reconciler.model import PENDING_MAX
+from supvisors.domain.model import ProcessState
 from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.live.large_cluster import Shape, launched
 from tests.support.live.members import PROCESSES
 from tests.support.messages import phrase
-
-pytestmark = pytest.mark.also_in("live-long")
 
 
 @pytest.mark.parametrize(
@@ -60,3 +59,21 @@ def test_overloaded_master_admits_all_hosts_and_keeps_its_lease(tmp_path: Path) 
         cluster.wait_starts(timeout_s=300)
         assert cluster.logged(phrase("master lease released", "core/cluster/lease.py")) == 0
         assert cluster.silent_count() == 0
+
+
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("is_star", [False, True], ids=["nats", "star"])
+def test_cluster_that_was_starved_during_its_launch_assembles_and_starts_each_process_once(
+    tmp_path: Path, is_star: bool
+) -> None:
+    with launched(tmp_path / "cluster", Shape(60, is_star, is_managed=True)) as cluster:
+        cluster.wait_all(lambda view: view.addresses, TIMEOUT_S)
+        cluster.starve(duration_s=45, share=0.01)
+        total = len(cluster.members) * PROCESSES
+        assert all(view.counts[ProcessState.RUNNING] < total for view in cluster.views.values())
+        cluster.wait_all(cluster.is_up, timeout_s=300)
+
+        def event_counts() -> set[int]:
+            return {events for events, _ in cluster.command_members("count").values()}
+
+        wait_for(lambda: event_counts() == {2 * PROCESSES}, cluster.summary, 300, every_s=1)

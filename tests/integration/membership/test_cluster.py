@@ -9,7 +9,7 @@ import pytest
 from tests.support.live.cluster import QUICK, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 
 def test_three_hosts_form_a_cluster_and_show_the_same_state(tmp_path: Path) -> None:

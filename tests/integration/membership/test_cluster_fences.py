@@ -14,7 +14,7 @@ import pytest
 from tests.support.live.cluster import QUICK, LiveCluster, cluster, now
 from tests.support.live.harness import wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 STATE = f"{QUICK}\nstate_dir = %(here)s/state"
 

@@ -10,7 +10,7 @@ import pytest
 from tests.support.live.cluster import LIMIT_S, QUICK, QUICK_LIMIT_S, cluster, now, pause
 from tests.support.live.harness import wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 #: Shorter than the limit, on a busy machine too.
 SHORT_S = LIMIT_S / 2

@@ -313,7 +313,6 @@ def go_on(admin: Administrator) -> None:
         hosts.by_name["alpha"].rpc().supvisors.restart_process("", "shop:worker_0", "1", False)
 
 
-@pytest.mark.also_in("live-long")
 def test_cluster_grows_to_six_hosts_and_shrinks_to_two_while_running(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -21,7 +21,7 @@ from tests.support.live.nats_cluster import ROUND_S
 from tests.support.live.nats_probe import NatsProbe
 from tests.support.live.nats_setup import CLUSTER_NAME, as_user, nats_options, servers
 
-pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.slow
 
 NAME: Final = "alpha"
 HINT: Final = (

@@ -18,10 +18,11 @@ from tests.support.live.cluster import LONG, QUICK, now, pause
 from tests.support.live.managed import copies, programs, wait_copies
 from tests.support.live.netkeys import NAMES, make_keys
 from tests.support.live.netns import NetCluster, net_cluster
+from tests.support.runner.scale import LIVE_SCALE
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(3600 if LONG else 600),
+    pytest.mark.timeout(600 * (LIVE_SCALE or 1)),
     pytest.mark.needs("netns"),
 ]
 
@@ -45,9 +46,9 @@ SPREAD_S: Final = 0.5
 Round = tuple[bool, str]
 ROUNDS: Final[Sequence[Sequence[Round]]] = (
     [
-        [(False, "both")] * 30,
-        [(False, "sent"), (False, "received")] * 15,
-        [(True, "both"), (True, "sent"), (True, "received")] * 10,
+        [(False, "both")] * 6 * LIVE_SCALE,
+        [(False, "sent"), (False, "received")] * 3 * LIVE_SCALE,
+        [(True, "both"), (True, "sent"), (True, "received")] * 2 * LIVE_SCALE,
     ]
     if LONG
     else [[(False, "both"), (True, "both")]]

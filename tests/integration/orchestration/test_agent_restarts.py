@@ -11,8 +11,6 @@ from supervisor.xmlrpc import SupervisorTransport
 
 from tests.integration.orchestration.scenario import Program, Scenario
 
-pytestmark = pytest.mark.also_in("live-long")
-
 
 def test_program_waits_for_init_job_after_agent_restart(scenario: Scenario) -> None:
     scenario.hold("shop:migrate")

@@ -6,11 +6,7 @@ import os
 import signal
 from pathlib import Path
 
-import pytest
-
 from tests.integration.orchestration.scenario import Program, Scenario
-
-pytestmark = pytest.mark.also_in("live-long")
 
 WEB = "shop:web"
 MAILER = "mail:mailer"

@@ -9,7 +9,7 @@ import pytest
 
 from tests.integration.orchestration.scenario import Program, Scenario
 
-pytestmark = [pytest.mark.needs("netns"), pytest.mark.also_in("live-long")]
+pytestmark = pytest.mark.needs("netns")
 
 
 @pytest.mark.long("live-long")

@@ -6,8 +6,6 @@ import pytest
 
 from tests.integration.orchestration.scenario import Program, Scenario
 
-pytestmark = pytest.mark.also_in("live-long")
-
 #: Longer than a new master waits before it starts a program that it finds down.
 TAKEOVER_S = 8.0
 

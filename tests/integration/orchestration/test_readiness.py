@@ -18,8 +18,6 @@ from tests.support.cli import harness
 from tests.support.live.harness import TIMEOUT_S
 from tests.support.messages import assert_mentions
 
-pytestmark = pytest.mark.also_in("live-long")
-
 DB: Final = Program("shop:db", "beta,gamma", within_s=600)
 WEB: Final = Program("shop:web", "gamma", start_sequence=2)
 REPLICAS: Final = replace(DB, instances="each")

@@ -6,8 +6,6 @@ import pytest
 
 from tests.integration.orchestration.scenario import Program, Scenario
 
-pytestmark = pytest.mark.also_in("live-long")
-
 
 @pytest.mark.long("live-long")
 def test_job_is_not_repeated_after_reboot(scenario: Scenario) -> None:

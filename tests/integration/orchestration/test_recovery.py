@@ -9,8 +9,6 @@ import pytest
 
 from tests.integration.orchestration.scenario import Program, Scenario
 
-pytestmark = pytest.mark.also_in("live-long")
-
 WEB = "shop:web"
 
 

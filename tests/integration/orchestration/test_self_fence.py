@@ -22,8 +22,6 @@ import pytest
 from tests.integration.orchestration.scenario import THREE_HOSTS, Program, Scenario
 from tests.support.live.cluster import pause
 
-pytestmark = [pytest.mark.also_in("live-long"), pytest.mark.also_in("soak")]
-
 DB: Final = "shop:db"
 #: The shortest time that `supvisors check` accepts with the options of the scenarios.
 SELF_FENCE_S: Final = 5

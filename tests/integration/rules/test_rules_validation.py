@@ -98,7 +98,6 @@ def test_every_entry_point_rejects_the_same_rules(tmp_path: Path) -> None:
         assert_rejected(hosts, rules(SELF_FENCE), "the quorum is 1 of 2")
 
 
-@pytest.mark.also_in("live-long")
 def test_host_is_not_added_if_the_quorum_would_no_longer_be_a_majority(tmp_path: Path) -> None:
     with started(tmp_path, rules(SELF_FENCE), "quorum = 2") as hosts:
         api = hosts.by_name["alpha"].rpc().supvisors

@@ -52,7 +52,6 @@ def test_only_a_director_may_start_and_stop_programs_on_other_hosts(tmp_path: Pa
         wait_copies(hosts, "shop:db", ["gamma"])
 
 
-@pytest.mark.also_in("live-long")
 def test_peer_that_falsely_claims_to_be_master_cannot_shut_down_the_cluster(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, QUICK, programs({"shop": ("db",)})) as hosts:
         hosts.start("alpha", "beta")

@@ -47,7 +47,6 @@ def outcome(proxy: Any, method: str, *params: object) -> str:
         ("unix: cluster, inet: lan", ("is not a valid value",) * 2, ("is not a valid value",) * 2),
     ],
 )
-@pytest.mark.also_in("live-long")
 def test_xmlrpc_commands_option_limits_the_calls_of_each_http_server(
     host: LiveHost, probe: Probe, option: str, unix: tuple[str, str], inet: tuple[str, str]
 ) -> None:
@@ -110,7 +109,6 @@ def fault_text(port: int, method: str, *params: str, **header: str) -> str:
     return ""
 
 
-@pytest.mark.also_in("live-long")
 def test_cross_site_browser_requests_cannot_control_the_cluster(
     ports: tuple[int, int], probe: Probe
 ) -> None:

@@ -194,7 +194,6 @@ def test_demo_without_a_browser_shows_the_failover_within_30_s_of_its_link(
     demo.check_order("the cluster is Healthy", "the demo kills beta", "the cluster is Degraded")
 
 
-@pytest.mark.also_in("live-long")
 def test_demo_in_nats_mode_starts_a_member_and_cleans_up_when_killed(
     tmp_path: Path, demos: list[Demo]
 ) -> None:

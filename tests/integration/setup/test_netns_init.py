@@ -20,7 +20,7 @@ from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.netns import Net
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("netns"), pytest.mark.also_in("live-long")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 NAMES = ("alpha", "beta", "gamma")
 PLAIN = BASE.replace(RPC, "").replace("identifier = alpha\n", "").format(user="root")

@@ -33,6 +33,7 @@ from tests.support.live.nats_cluster import (
 from tests.support.live.nats_probe import NatsProbe
 from tests.support.live.nats_setup import nats_options, servers, wait_lease
 from tests.support.live.netkeys import NAMES
+from tests.support.runner.scale import LIVE_SCALE
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("live-long")]
 
@@ -159,7 +160,7 @@ def test_outage_of_all_nats_servers_starts_and_stops_no_program(
 def test_killing_nats_servers_in_turn_loses_no_host_or_event(cluster: ObservedNatsCluster) -> None:
     begin = now()
     with cluster.observer.untouched():
-        for round_number in range(20 if LONG else 2):
+        for round_number in range(6 * LIVE_SCALE or 2):
             cluster.nats_servers.kill(round_number % 3)
             pause(LIMIT_S + 1 if LONG else 0)
             cluster.observer.wait_converged()

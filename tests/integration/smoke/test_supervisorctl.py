@@ -33,7 +33,6 @@ def serving(host: LiveHost) -> LiveHost:
     return host
 
 
-@pytest.mark.also_in("live-long")
 def test_supervisorctl_queries_print_the_cluster_state(serving: LiveHost) -> None:
     assert ctl(serving, "sversion")[0].isdigit()
     assert ctl(serving, "sstate") == "OPERATION\n"

@@ -223,7 +223,6 @@ def test_first_director_of_a_star_rejoins_after_losing_the_promotions(tmp_path: 
 
 
 @pytest.mark.parametrize("patterns", [["roster.json"], ALL_BUT_KEYS])
-@pytest.mark.also_in("live-long")
 def test_only_director_in_nats_mode_finds_its_members_after_losing_the_roster(
     tmp_path: Path, patterns: Sequence[str]
 ) -> None:
@@ -249,7 +248,6 @@ def test_only_director_in_nats_mode_finds_its_members_after_losing_the_roster(
         assert spawns(hosts) == ["beta"]
 
 
-@pytest.mark.also_in("live-long")
 def test_rules_from_before_a_host_joined_do_not_replace_those_of_the_cluster(
     tmp_path: Path,
 ) -> None:

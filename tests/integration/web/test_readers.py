@@ -6,7 +6,6 @@ A Supervisor event listener provides the expected events. `make soak` runs 120 r
 from __future__ import annotations
 
 import json
-import os
 import random
 import select
 import socket
@@ -24,12 +23,13 @@ from supvisors.domain.model import ProcessState
 from tests.support.live import eventlog
 from tests.support.live.harness import wait_for
 from tests.support.ports import free_port
+from tests.support.runner.scale import SOAK_SCALE
 from tests.support.tree import ROOT
 from tests.support.web.harness import HTTP_PROGRAM, PROGRAMS, Host, running, tool
 
 pytestmark = pytest.mark.also_in("soak")
 
-ROUNDS = 120 if os.environ.get("SUPVISORS_SOAK") else 4
+ROUNDS = 20 * SOAK_SCALE or 4
 FLOOD = f"""
 [program:flood]
 command = sleep 0.15

@@ -15,8 +15,6 @@ from supvisors.domain.runs import Phase
 from tests.simulation.golden.explorer import APPLICATIONS, EVENTS, Search, explore
 from tests.simulation.golden.world import ViolationError
 
-pytestmark = pytest.mark.also_in("soak")
-
 COMMANDS = ("lose commands", "repeat commands", "alpha reboots", "stop db", "start db", "move db")
 HOSTS = ("alpha loses power", "alpha loses its agent", "alpha is updated", "db crashes", "restart")
 PARTITIONS = ("alpha is disconnected", "hosts return", "db is stopped locally", "roll db")

@@ -19,7 +19,6 @@ MARKS = {
 
 
 @pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, ())) for n in TARGETS])
-@pytest.mark.also_in("live-long")
 def test_fuzz_target_survives_random_input(name: str, tmp_path: Path) -> None:
     make, count = TARGETS[name]
     with closing(make(random.Random(1), tmp_path)) as target:

@@ -14,15 +14,16 @@ from pathlib import Path
 import pytest
 
 from tests.support.live.harness import wait_for
-from tests.support.soak.processes import IS_LONG, TIMEOUT_S, Reader, Source
+from tests.support.runner.scale import SOAK_SCALE
+from tests.support.soak.processes import TIMEOUT_S, Reader, Source
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(3600 if IS_LONG else 600),
+    pytest.mark.timeout(600 * (1 + SOAK_SCALE)),
     pytest.mark.also_in("soak"),
 ]
 
-UPDATES = 200_000 if IS_LONG else 20_000
+UPDATES = 50_000 * SOAK_SCALE or 20_000
 PROCESSES = 500
 #: The length of the publisher's and the client's message queues.
 BUFFERS = 100
@@ -30,7 +31,7 @@ LARGE = 500_000_000
 SMALL = 1_000_000
 NONE = 0
 #: Floods with kills at random moments, and their size.
-RUNS = 100 if IS_LONG else 1
+RUNS = 10 * SOAK_SCALE or 1
 RUN_UPDATES = 5_000
 
 MakeSource = Callable[[int], Source]

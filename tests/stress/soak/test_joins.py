@@ -16,19 +16,20 @@ import zmq
 from supvisors.publisher import HOST
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Output, Status, Subscribe, Unsubscribe
 from supvisors.wire.sync.synchroniser import Synchroniser
-from tests.support.soak.processes import IS_LONG, TIMEOUT_S, Source
+from tests.support.runner.scale import SOAK_SCALE
+from tests.support.soak.processes import TIMEOUT_S, Source
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("soak")]
 
 #: Each publishes an event and a status.
 UPDATES_PER_S = 5_000
 #: How long it goes on at the most.
-SECONDS = 300 if IS_LONG else 60
-CLIENTS = 200 if IS_LONG else 40
+SECONDS = 300 if SOAK_SCALE else 60
+CLIENTS = 200 if SOAK_SCALE else 40
 #: Clients that are there at once: together with the publisher they have two cores.
 CROWD = 10
 #: Updates that each follows after it joined.
-FOLLOWED = 2_000 if IS_LONG else 200
+FOLLOWED = 2_000 if SOAK_SCALE else 200
 PROCESSES = 500
 
 

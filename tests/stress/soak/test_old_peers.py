@@ -17,7 +17,8 @@ import pytest
 from supvisors import wire
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
 from tests.support.live.harness import wait_for
-from tests.support.soak.processes import IS_LONG, TIMEOUT_S, Source
+from tests.support.runner.scale import SOAK_SCALE
+from tests.support.soak.processes import TIMEOUT_S, Source
 from tests.support.tree import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.also_in("soak")]
@@ -31,7 +32,7 @@ PROGRAMS: dict[str, list[Path | str]] = {
     "go-zeromq": [BUILT / "gozeromq"],
 }
 #: Longer than any interval of heartbeats that was ever used here; and two minutes.
-SECONDS = 120 if IS_LONG else 12
+SECONDS = 30 * SOAK_SCALE or 12
 CHANGES_PER_S = 100
 
 

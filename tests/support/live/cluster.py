@@ -24,14 +24,15 @@ from tests.support.live.harness import (
     wait_program,
 )
 from tests.support.ports import internal_port
+from tests.support.runner.scale import LIVE_SCALE
 
 HOST = "127.0.0.1"
 
 #: The interval for polling the hosts, which all share this machine's CPU.
 EVERY_S = 0.1
 
-#: Set by `make live-long`. Tests then use the full documented durations and counts.
-LONG = os.environ.get("SUPVISORS_LIVE_LONG", "") != ""
+#: Set by `make live-long`. Tests then use the full documented durations.
+LONG = LIVE_SCALE > 0
 
 #: Shorter timeouts, for tests that do not depend on the defaults.
 QUICK = "inactivity_ticks = 3\nsynchro_timeout = 5"

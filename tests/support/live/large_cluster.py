@@ -17,7 +17,7 @@ import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -257,6 +257,19 @@ class LargeCluster:
             name: [nth_event(name, number + 1) for number in range(count)]
             for name, (count, _) in counts.items()
         }
+
+    def starve(self, duration_s: float, share: float) -> None:
+        """Suspend all servers, directors and members, except for a `share` of each second."""
+        nats_servers = self.nats_servers.processes.values() if self.nats_servers else ()
+        shared = [each.pid for each in (*nats_servers, *self.member_runners)]
+        end_s = time.monotonic() + duration_s
+        while time.monotonic() < end_s:
+            pids = shared + [pid for host in self.directors.values() for pid in host.processes()]
+            for number, pause_s in (signal.SIGSTOP, 1 - share), (signal.SIGCONT, share):
+                for pid in pids:
+                    with suppress(ProcessLookupError):
+                        os.kill(pid, number)
+                time.sleep(pause_s)
 
     # --- queries ---------------------------------------------------------------------------
 

@@ -3,6 +3,9 @@
 Two pytest sessions run at the same time. The "timed" session has the tests with real processes and
 sockets. They mostly wait, so it has more workers than the machine has cores. The "cpu" session has
 the tests that only compute. It runs at the lowest priority, so that it never delays a heartbeat.
+
+The long targets have a third session, "load", whose tests saturate the machine. It follows the
+"timed" session, because the hosts of other tests would miss their heartbeats beside it.
 """
 
 from __future__ import annotations
@@ -13,12 +16,14 @@ import re
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from tests.support.runner import results
+from tests.support.runner.requirements import LONG_TARGETS
 from tests.support.runner.suites import SUITES
 from tests.support.runner.summary import durations, format_time, summarize
 from tests.support.tree import ROOT
@@ -27,6 +32,12 @@ CORES = len(os.sched_getaffinity(0))
 PYTEST_OPTIONS = {
     "timed": f"--numprocesses {2 * CORES + 1} --dist loadfile --no-loadscope-reorder",
     "cpu": f"--numprocesses {CORES} --dist worksteal --timeout 1800",
+}
+#: The timed tests of the long targets spend even more of their time waiting.
+LONG_PYTEST_OPTIONS = {
+    **PYTEST_OPTIONS,
+    "timed": f"--numprocesses {3 * CORES + 1} --dist loadfile",
+    "load": f"--numprocesses {CORES} --dist loadfile",
 }
 LOWEST_PRIORITY = ("nice", "-n", "19")
 PROGRESS_INTERVAL_S = 15
@@ -42,18 +53,18 @@ class Session:
         self.group = group
         self.log = logs / f"{group}.log"
         self.results = logs / f"{group}.jsonl"
-        self.activity = "collecting"
+        self.activity = "waiting"
         self._arguments = arguments
         self.log.write_text("")
         self.results.write_text("")
 
     def run(self) -> bool:
         """Run the tests and return whether pytest succeeded."""
+        self.activity = "collecting"
         command = (
             *(LOWEST_PRIORITY if self.group == "cpu" else ()),
             *(sys.executable, "-m", "pytest", "--quiet", "-rfE", "--config-file=pyproject.toml"),
             *(f"--group={self.group}", f"--results={self.results}"),
-            *PYTEST_OPTIONS[self.group].split(),
             *self._arguments,
         )
         with self.log.open("ab") as log:
@@ -87,11 +98,19 @@ class Progress:
 
 
 def run_sessions(sessions: Sequence[Session], progress: Progress) -> bool:
-    """Run the sessions in parallel, print the log of each failed one, and return success."""
+    """Run the sessions, print the log of each failed one, and return success."""
     # The terminal sends Ctrl-C to pytest too. Wait for its teardown, then print the summary.
-    signal.signal(signal.SIGINT, lambda *_: None)
-    with ThreadPoolExecutor() as pool:
-        runs = [pool.submit(session.run) for session in sessions]
+    interrupted = threading.Event()
+    signal.signal(signal.SIGINT, lambda *_: interrupted.set())
+
+    def run_unless_interrupted(session: Session) -> bool:
+        return not interrupted.is_set() and session.run()
+
+    with ThreadPoolExecutor(1) as foreground, ThreadPoolExecutor(1) as background:
+        runs = [
+            (background if each.group == "cpu" else foreground).submit(run_unless_interrupted, each)
+            for each in sessions
+        ]
         while wait(runs, timeout=PROGRESS_INTERVAL_S).not_done:
             progress.show()
     for session, run in zip(sessions, runs, strict=True):
@@ -108,15 +127,20 @@ def main() -> int:
         allow_abbrev=False,
     )
     parser.add_argument("--suite", choices=SUITES, help="default: both")
+    parser.add_argument("--target", choices=LONG_TARGETS, help="run the tests of a long target")
     parser.add_argument("--logs", type=Path, metavar="DIR", help="default: build/test-logs/SUITE")
     options, arguments = parser.parse_known_args()
     if options.suite:
         arguments.append(f"--suite={options.suite}")
-    logs = (options.logs or ROOT / "build/test-logs" / (options.suite or "all")).resolve()
+    if options.target:
+        arguments.append(f"--target={options.target}")
+    name = options.target or options.suite or "all"
+    logs = (options.logs or ROOT / "build/test-logs" / name).resolve()
     logs.mkdir(parents=True, exist_ok=True)
 
     print(f"Running the tests. Logs are in {logs}.", flush=True)
-    sessions = [Session(group, logs, arguments) for group in PYTEST_OPTIONS]
+    groups = LONG_PYTEST_OPTIONS if options.target else PYTEST_OPTIONS
+    sessions = [Session(group, logs, [*own.split(), *arguments]) for group, own in groups.items()]
     progress = Progress(sessions)
     has_passed = run_sessions(sessions, progress)
 

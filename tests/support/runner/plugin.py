@@ -21,13 +21,15 @@ ERROR_COLUMNS_MAX = 200
 CPU_FOLDERS = [
     ROOT / "tests" / name for name in ("architecture", "simulation", "unit/core", "unit/wire")
 ]
+#: In a long target, these tests saturate the machine, and form the group "load".
+LOAD_FOLDERS = [ROOT / "tests" / name for name in ("integration/load", "stress/soak")]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     options = parser.getgroup("supvisors")
     options.addoption("--suite", choices=SUITES, help="run only this suite")
     options.addoption("--target", choices=LONG_TARGETS, help="run only the tests of this target")
-    options.addoption("--group", choices=("cpu", "timed"), help="run only this scheduling group")
+    options.addoption("--group", choices=("cpu", "timed", "load"), help="run only this group")
     options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
     options.addoption(
         "--rewrite",
@@ -40,7 +42,7 @@ def pytest_configure(config: pytest.Config) -> None:
     for marker in (
         "needs(*names): requires tools or privileges from tests/support/runner/requirements.py",
         "long(target): runs only in this make target, not in `make test-all`",
-        "also_in(target): runs in this make target too, which may make the test longer",
+        "also_in(target): runs in this make target too, which makes the test longer",
     ):
         config.addinivalue_line("markers", marker)
     # With xdist, the controller receives the reports of all workers.
@@ -60,6 +62,8 @@ def _needs(item: pytest.Item) -> list[str]:
 
 def _is_in_group(path: Path, config: pytest.Config) -> bool:
     group = "cpu" if any(path.is_relative_to(folder) for folder in CPU_FOLDERS) else "timed"
+    if config.option.target and any(path.is_relative_to(folder) for folder in LOAD_FOLDERS):
+        group = "load"
     return config.option.group in (None, group)
 
 

@@ -15,13 +15,12 @@ from supvisors.daemon.mapped_position import MappedPosition
 from supvisors.utils import PROCESS_EVENT_HEADER
 from tests.support.live.harness import wait_for
 from tests.support.ports import free_port
+from tests.support.runner.scale import SOAK_SCALE
 from tests.support.soak import reader, source
 from tests.support.tree import ROOT
 
-#: `make soak` runs the long form of these tests.
-IS_LONG = bool(os.environ.get("SUPVISORS_SOAK"))
 #: How long a step may take; far above what is needed, since the machine is shared.
-TIMEOUT_S = 240.0 if IS_LONG else 120.0
+TIMEOUT_S = 120.0 * (1 + SOAK_SCALE)
 
 Id = tuple[str, str, int]
 

@@ -162,7 +162,6 @@ def cluster(hosts: NatsHosts, tmp_path: Path) -> Iterator[FloodedDirector]:
     [(MESSAGES_MAX, b""), (100, b'{"type":')],
     ids=["empty", "imitation of a server response"],
 )
-@pytest.mark.also_in("live-long")
 def test_nats_server_stops_delivering_messages_of_a_host_that_exceeds_the_rate_limit(
     cluster: FloodedDirector, monkeypatch: pytest.MonkeyPatch, limit: int, data: bytes
 ) -> None:

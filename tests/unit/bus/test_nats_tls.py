@@ -21,7 +21,7 @@ from tests.support.live.nats_admin import PAGE, POLL_S, Authority, documented, u
 from tests.support.live.nats_setup import servers
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("openssl"), pytest.mark.also_in("live-long")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("openssl")]
 
 
 @pytest.fixture

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 import signal
 import subprocess
@@ -12,11 +11,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.journal.harness import JournalHarness, sources
+from tests.support.runner.scale import SOAK_SCALE
 
 pytestmark = pytest.mark.also_in("soak")
 
 #: The long form is of `make soak`.
-KILLS = 100 if os.environ.get("SUPVISORS_SOAK") else 5
+KILLS = 20 * SOAK_SCALE or 5
 #: Takes events as fast as it can and prints the number of each that was taken.
 TAKER = """
 import sys

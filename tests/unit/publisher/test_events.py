@@ -6,7 +6,6 @@ The tests publish synthetic events, because real processes cannot change state f
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -27,12 +26,12 @@ from tests.support.journal.harness import LARGE, RecordingLog
 from tests.support.ports import free_port
 from tests.support.publisher.harness import TIMEOUT_S, Socket
 from tests.support.publisher.synchronised import Client, Source
+from tests.support.runner.scale import SOAK_SCALE
 
 pytestmark = pytest.mark.also_in("soak")
 
 #: The long form, of `make soak`.
-IS_LONG = bool(os.environ.get("SUPVISORS_SOAK"))
-UPDATES = 200_000 if IS_LONG else 20_000
+UPDATES = 50_000 * SOAK_SCALE or 20_000
 
 
 @contextmanager
@@ -45,7 +44,7 @@ def opened(port: int, journal: Journal | None) -> Iterator[EventService]:
 
 
 async def until(condition: Any, client: Client) -> None:
-    deadline = time.monotonic() + TIMEOUT_S * (4 if IS_LONG else 1)
+    deadline = time.monotonic() + TIMEOUT_S * (1 + SOAK_SCALE)
     while not condition():
         assert time.monotonic() < deadline
         client.read()

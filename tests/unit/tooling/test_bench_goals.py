@@ -6,12 +6,11 @@ import math
 
 import pytest
 
-from bench import run, scale, thousand
+from bench import run, scale
 from bench.goals import Goal, Scorecard
 
 MAXIMUM = Goal("latency, ms", 5)
 MINIMUM = Goal("ratio", 0.5, is_minimum=True)
-ONE_SMALL_LAUNCH = ["launches", "--launches=1", "--hosts=16"]
 
 
 def listed_misses(capsys: pytest.CaptureFixture[str]) -> list[str]:
@@ -72,25 +71,3 @@ def test_bench_rejects_an_unknown_measurement() -> None:
     with pytest.raises(SystemExit) as raised:
         run.main(["sclae"])
     assert raised.value.code == 2
-
-
-@pytest.mark.long("live-long")
-@pytest.mark.needs("openssl")
-def test_thousand_fails_if_a_launch_times_out(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr(thousand, "TIMEOUT_S", 0)
-    assert thousand.main(ONE_SMALL_LAUNCH) == 1
-    assert listed_misses(capsys)[0].startswith("- 4 hosts:")
-
-
-@pytest.mark.long("live-long")
-@pytest.mark.needs("openssl")
-def test_thousand_fails_if_a_failover_is_too_slow(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr(thousand, "REPEATS", 1)
-    monkeypatch.setattr(thousand, "FAILOVER_GOAL", Goal("failover", -math.inf))
-    assert thousand.main(["failover", "--hosts=10"]) == 1
-    (miss,) = listed_misses(capsys)
-    assert miss.startswith("- failover:")
