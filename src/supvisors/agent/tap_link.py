@@ -41,8 +41,6 @@ from supvisors.daemon.tasks import READ_SLICE_S
 from supvisors.domain.runs import Instructions, ProcessCause, RunCommand
 from supvisors.supervision.run_directory import locate
 
-#: How long to wait for the hello frame. Supervisord sends it in its next loop iteration.
-OPEN_TIMEOUT_S = 10.0
 RECONNECT_DELAY_S = 0.05
 RECONNECT_DELAY_MAX_S = 1.0
 #: How long new instructions may wait for further changes, if no command depends on them.
@@ -50,6 +48,8 @@ INSTRUCTIONS_DELAY_S = 0.02
 #: supervisord is stalled after this many heartbeats without a response. Unlike a timeout, a count
 #: tolerates a pause of the whole machine.
 STALL_HEARTBEATS = 10
+#: While the agent handles missed records, it sends a heartbeat after each such number of them.
+CATCH_UP_HEARTBEAT_RECORDS = 100
 
 
 class TapError(Exception):
@@ -152,6 +152,9 @@ class TapLink:
     async def open(self) -> HelloFrame:
         """Connect to supervisord, and return its first message, with its identity and options.
 
+        There is no timeout, because a busy supervisord would not respond sooner to a new
+        connection, and the connection closes if supervisord dies.
+
         Raises:
             TapError: supervisord does not accept the connection, or uses another protocol version.
         """
@@ -165,10 +168,10 @@ class TapLink:
             _send(self._commands, {"open": "commands", "v": TAP_VERSION})
             self._sent_instructions = None
             self._send_instructions()
-            hello = await asyncio.wait_for(self._hello, OPEN_TIMEOUT_S)
+            hello = await self._hello
             if any(transport.is_closing() for transport in self._transports):
                 raise _closed_by_supervisord()
-        except (OSError, TimeoutError) as error:
+        except OSError as error:
             self._disconnect()
             if not self._hello.cancel():
                 self._hello.exception()  # mark it as retrieved, so that asyncio does not log it
@@ -305,11 +308,13 @@ class TapLink:
         done = await future
         # Supervisor begins the text with the name of the fault, which `done.fault` already gives.
         text = done.text.removeprefix(f"{done.fault}: ")
-        in_words = done.fault.replace("_", " ").lower()
+        fault_text = done.fault.replace("_", " ").lower()
         if text == arguments.get("namespec"):  # for most faults, Supervisor adds nothing else
-            text = f"{text}: {in_words}"
+            text = f"{text}: {fault_text}"
         elif text == done.fault:
-            text = "supervisord is stopping or reloading" if text == "SHUTDOWN_STATE" else in_words
+            text = (
+                "supervisord is stopping or reloading" if text == "SHUTDOWN_STATE" else fault_text
+            )
         return msgspec.structs.replace(done, text=text)
 
     def _send_command(self, content: dict[str, object]) -> bool:
@@ -408,8 +413,11 @@ class TapLink:
             ],
         )
         self._deliver(loaded(self._address, self._boot, snapshot, missed))
-        for record in missed:
+        # This blocks the event loop, so that no other host receives the outdated process list.
+        for count, record in enumerate(missed, 1):
             self._deliver(record_input(self._address, self._boot, record))
+            if count % CATCH_UP_HEARTBEAT_RECORDS == 0:
+                self.send_heartbeat()
 
     def _deliver(self, input_: ProcessListLoaded | TapRecord) -> None:
         assert self._handle is not None

@@ -73,6 +73,20 @@ async def test_open_fails_immediately_without_a_tap_socket(path: str) -> None:
         await Agent(path).link.open()
 
 
+@async_test
+async def test_open_waits_for_a_supervisord_that_is_busy_for_longer_than_a_stall(
+    path: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with tap_and_agent(path) as (tap, agent):
+        opening = asyncio.ensure_future(agent.link.open())
+        await tap.commands()
+        with monkeypatch.context() as patch:
+            patch.setattr(asyncio.get_running_loop(), "time", lambda: time.monotonic() + 11)
+            await asyncio.sleep(0.01)
+        await tap.stream()
+        assert (await opening).boot == BOOT
+
+
 async def cut_first(tap: Tap) -> None:
     (await tap.opened["stream"].get()).disconnect()
 
@@ -163,6 +177,15 @@ async def test_missed_records_follow_a_rewound_snapshot(path: str) -> None:
         assert await agent.wait_for_inputs(4) == [("list", 1, None), 2, 3, 4]
         [before] = agent.received[0].processes  # type: ignore[union-attr]
         assert before.state is ProcessState.STOPPED
+
+
+@async_test
+async def test_agent_sends_heartbeats_while_it_handles_many_missed_records(path: str) -> None:
+    missed = map(event, range(2, 301))
+    async with linked(path, snapshot(300, after=1), *missed) as (_, agent, _, commands):
+        await agent.wait_for_inputs(300)
+        agent.link.report_ready()
+        assert await commands.line() == {"type": "beat"}
 
 
 @async_test
