@@ -134,6 +134,7 @@ def is_still(hosts: LiveCluster) -> bool:
 
 @pytest.mark.timeout(ROUNDS * 200)
 @pytest.mark.long("soak")
+@pytest.mark.saturates
 def test_clients_receive_or_report_as_missed_every_event_across_agent_restarts(
     hosts: LiveCluster, followers: Followers
 ) -> None:

@@ -37,6 +37,7 @@ def numbers(trace: Path) -> list[int]:
 
 
 @pytest.mark.parametrize("count", [30, pytest.param(300, marks=pytest.mark.long("live-long"))])
+@pytest.mark.saturates
 def test_no_event_is_lost_when_the_agent_is_killed_in_a_burst(
     host: LiveHost, received: ReceivedEvents, count: int
 ) -> None:

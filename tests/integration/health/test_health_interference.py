@@ -177,8 +177,8 @@ def test_update_of_the_group_cancels_a_health_restart(tmp_path: Path) -> None:
         edit(shop.host.conf, "stopwaitsecs = 300", "stopwaitsecs = 1")
         rpc = shop.host.rpc().supvisors
         rpc.update_groups("alpha", rpc.reread_configuration("alpha")["digest"])
-        shop.host.wait_state("shop:slow", "STOPPING")
         os.kill(web, signal.SIGKILL)
+        shop.host.wait_state("shop:slow", "STOPPING")  # it follows web in the stop order
         wait_for(lambda: shop.pid("web") != web)
         respawned = shop.pid("web")
         for pid in filter(None, (slow, respawned)):

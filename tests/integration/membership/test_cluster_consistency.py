@@ -107,6 +107,7 @@ def received_by(hosts: LiveCluster, observer: str, name: str) -> list[tuple[str,
 
 
 @pytest.mark.long("live-long")
+@pytest.mark.saturates
 def test_clients_match_supervisord_after_random_starts_stops_and_crashes(tmp_path: Path) -> None:
     with cluster(tmp_path, programs=CONFIGURATION) as hosts:
         hosts.start()

@@ -42,6 +42,8 @@ def _end(hosts: LiveCluster, name: str, how: Callable[[LiveCluster, str], None])
 def test_host_is_not_lost_when_only_its_agent_restarts(tmp_path: Path, name: str) -> None:
     # On a busy machine, the agent may need longer than the default timeout to restart.
     with cluster(tmp_path, options="" if LONG else "inactivity_ticks = 20") as hosts:
+        # Linux divides CPU time between sessions, so other tests then delay the agent much less.
+        hosts.by_name[name].prefix = ("setsid",)
         hosts.start()
         others = hosts.others(name)
         begin = now()

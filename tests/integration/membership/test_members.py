@@ -248,6 +248,7 @@ def test_http_stream_of_a_member_has_live_events_and_resumes_from_the_journal(
 
 
 @pytest.mark.needs("java", "cpp")
+@pytest.mark.saturates
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     running: tuple[LiveCluster, Caller], tmp_path: Path
 ) -> None:

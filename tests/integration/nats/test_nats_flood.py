@@ -53,6 +53,7 @@ def hosts(tmp_path: Path, nats_servers: NatsServers) -> Iterator[LiveCluster]:
         made.kill_host(*NAMES)
 
 
+@pytest.mark.saturates
 def test_flooding_member_causes_no_master_change_or_loss_of_another_host(
     nats_servers: NatsServers, hosts: LiveCluster
 ) -> None:

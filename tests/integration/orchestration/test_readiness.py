@@ -36,7 +36,9 @@ OPERATIONS: Final = {
     "start": Operation("start shop", (DB, WEB), are_running=False),
     "rolling restart": Operation("restart shop:db --rolling 1 --healthy-time 0", (REPLICAS,)),
     "drain": Operation("drain beta", (DB, replace(DB, namespec="mail:queue"))),
-    "update": Operation("cluster update beta gamma --healthy-time 0 --yes", (REPLICAS,)),
+    "update": Operation(
+        "cluster update beta gamma --healthy-time 0 --no-revert --yes", (REPLICAS,)
+    ),
 }
 
 

@@ -21,7 +21,7 @@ ERROR_COLUMNS_MAX = 200
 CPU_FOLDERS = [
     ROOT / "tests" / name for name in ("architecture", "simulation", "unit/core", "unit/wire")
 ]
-#: In a long target, these tests saturate the machine, and form the group "load".
+#: In a long target, these tests and those marked `saturates` form the group "load".
 LOAD_FOLDERS = [ROOT / "tests" / name for name in ("integration/load", "stress/soak")]
 
 
@@ -43,6 +43,7 @@ def pytest_configure(config: pytest.Config) -> None:
         "needs(*names): requires tools or privileges from tests/support/runner/requirements.py",
         "long(target): runs only in this make target, not in `make test-all`",
         "also_in(target): runs in this make target too, which makes the test longer",
+        "saturates: uses all CPU time that it gets, so a long target runs it after the timed tests",
     ):
         config.addinivalue_line("markers", marker)
     # With xdist, the controller receives the reports of all workers.
@@ -60,11 +61,15 @@ def _needs(item: pytest.Item) -> list[str]:
     return names
 
 
-def _is_in_group(path: Path, config: pytest.Config) -> bool:
-    group = "cpu" if any(path.is_relative_to(folder) for folder in CPU_FOLDERS) else "timed"
-    if config.option.target and any(path.is_relative_to(folder) for folder in LOAD_FOLDERS):
-        group = "load"
-    return config.option.group in (None, group)
+def _is_below(path: Path, folders: list[Path]) -> bool:
+    return any(path.is_relative_to(folder) for folder in folders)
+
+
+def _group(item: pytest.Item) -> str:
+    if _is_below(item.path, CPU_FOLDERS):
+        return "cpu"
+    saturates = _is_below(item.path, LOAD_FOLDERS) or item.get_closest_marker("saturates")
+    return "load" if saturates and item.config.option.target else "timed"
 
 
 def _is_in_target(item: pytest.Item, config: pytest.Config) -> bool:
@@ -76,7 +81,8 @@ def _is_in_target(item: pytest.Item, config: pytest.Config) -> bool:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Save the time that importing the other group's modules would take."""
-    if collection_path.suffix == ".py" and not _is_in_group(collection_path, config):
+    is_other = _is_below(collection_path, CPU_FOLDERS) != (config.option.group == "cpu")
+    if config.option.group and collection_path.suffix == ".py" and is_other:
         return True
     return None
 
@@ -89,7 +95,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         suite = suite_of(item.path, _needs(item), is_slow=bool(item.get_closest_marker("slow")))
         is_selected = (
             config.option.suite in (None, suite)
-            and _is_in_group(item.path, config)
+            and config.option.group in (None, _group(item))
             and _is_in_target(item, config)
         )
         (selected if is_selected else deselected).append(item)

@@ -129,6 +129,22 @@ def test_run_fails_when_no_test_could_start(tmp_path: Path, source: str, expecte
     assert expected in done.output
 
 
+@pytest.mark.slow
+def test_long_target_has_its_scale_and_runs_saturating_tests_last(tmp_path: Path) -> None:
+    source = (
+        "import pathlib, pytest\n"
+        "from tests.support.runner.scale import SOAK_SCALE\n"
+        "pytestmark = pytest.mark.long('soak')\n"
+        "DONE = pathlib.Path(__file__).with_name('done')\n"
+        "@pytest.mark.saturates\n"
+        "def test_flood():\n    assert DONE.read_text() == '3'\n"
+        "def test_timed():\n    DONE.write_text(str(SOAK_SCALE))\n"
+    )
+    done = run(tmp_path, source, "--target=soak", SUPVISORS_SOAK="3")
+    assert done.status == 0, done.output
+    assert "\n2 passed\n" in done.summary
+
+
 def collect(*arguments: str) -> list[str]:
     command = [sys.executable, "-m", "pytest", "--collect-only", "--quiet", *arguments]
     lines = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
