@@ -610,7 +610,9 @@ class Agent:
         """
         summary = self._router.summary()
         health = summary.application_health if summary.master and summary.quorum else {}
-        self._events.availability.observe(time.time_ns() // 1_000_000, health)
+        now_ms = time.time_ns() // 1_000_000
+        self._events.availability.observe(now_ms, health)
+        self._events.history.add_outages(now_ms, health)
         port = self._config.settings.event_port if self._events.has_local_port else None
         return SummaryUpdate(summary, port, self._core.ips())
 

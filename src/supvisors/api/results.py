@@ -321,6 +321,8 @@ class HistoryEntryBody(TypedDict):
     `code` names the event, such as `host_lost`.
     An entry of the kind `crash` stands for `count` crashes on the host `address`, from `first_ms`
     to `date_ms`. A further crash replaces it with an entry that has the same `first_ms`.
+    Other entries may have a new `state`, the code of a `cause`, and the `address` of the host
+    concerned. Their `first_ms` is that host's last heartbeat, or when an outage was detected.
     """
 
     date_ms: int
@@ -333,6 +335,8 @@ class HistoryEntryBody(TypedDict):
     address: str
     count: int
     first_ms: int
+    state: str
+    cause: str
 
 
 #: The `restart_limit` of a rule that has none. XML-RPC has no null value.

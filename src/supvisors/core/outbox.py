@@ -23,9 +23,10 @@ class Outbox:
         *facts: tuple[str, LogValue],
         level: Literal["debug", "info", "warn"] = "info",
         code: str = "",
+        unlogged: tuple[tuple[str, LogValue], ...] = (),
     ) -> None:
         """Add a `LogEntry` that explains a decision."""
-        self._outputs.append(LogEntry(reason, facts, level, code))
+        self._outputs.append(LogEntry(reason, facts, level, code, unlogged))
 
     def drain(self) -> list[Output]:
         """Return the collected outputs and empty the queue."""

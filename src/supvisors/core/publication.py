@@ -68,8 +68,13 @@ class StatusPublisher:
         """
         lost = process.forced[address]
         facts = ("process", process.namespec), ("to", lost.state.name), ("why", lost.why)
+        origin = ("address", address.name), ("cause", lost.cause.value)
         self._outbox.note(
-            "process presumed ended", *facts, level="debug", code="process_presumed_ended"
+            "process presumed ended",
+            *facts,
+            level="debug",
+            code="process_presumed_ended",
+            unlogged=origin,
         )
 
     def progress(self, changed: Mapping[str, Progress]) -> None:

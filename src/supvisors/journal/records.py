@@ -41,8 +41,8 @@ INCARNATION_PAGE_BYTES: Final = 4 << 20
 FORMAT: Final = 1
 #: How long to wait for the database lock, which an exiting agent may still hold.
 LOCK_TIMEOUT_S: Final = 2.0
-#: A kind is stored as `KIND/CODE`, and this follows for a failure. More columns would
-#: need a new `FORMAT`.
+#: A kind is stored as `KIND/CODE/STATE/CAUSE/FIRST_MS/ADDRESS`, and this follows for a failure.
+#: Older rows have fewer parts. More columns would need a new `FORMAT`.
 FAILURE_MARK: Final = "!"
 
 
@@ -51,15 +51,15 @@ class HistoryEntry(NamedTuple):
 
     Attributes:
         t_ms: the POSIX time in ms.
-        kind: `address`, `loss`, `process`, `master`, `supvisors`, `plan`, `conflict`, `operator`
-            or `crash`.
+        kind: `address`, `loss`, `process`, `master`, `supvisors`, `plan`, `conflict`, `operator`,
+            `outage` or `crash`.
         who: the subject, such as a host or a process; '' for the whole cluster.
         what, why: a description and its cause. The cause may be empty. For the kind `process`,
             `what` is the name of the state that is assumed for the process.
         is_failure: whether the entry reports a failure, such as a lost host or a conflict.
         code: what happened, such as `host_lost`.
-        address, crashes, first_ms: for the kind `crash`, the host, the number of crashes and the
-            time of the first one. The other fields describe the latest one.
+        crashes: for the kind `crash`, their number. The texts describe the latest one.
+        address, first_ms, state, cause: as in the API's `HistoryEntryBody`.
     """
 
     t_ms: int
@@ -72,6 +72,8 @@ class HistoryEntry(NamedTuple):
     address: str = ""
     crashes: int = 0
     first_ms: int = 0
+    state: str = ""
+    cause: str = ""
 
     @staticmethod
     def of_crashes(
@@ -86,12 +88,17 @@ class HistoryEntry(NamedTuple):
     @staticmethod
     def from_row(t_ms: int, stored_kind: str, who: str, what: str, why: str) -> HistoryEntry:
         """Return the entry for a row of the history table."""
-        kind, _, code = stored_kind.removesuffix(FAILURE_MARK).partition("/")
-        return HistoryEntry(t_ms, kind, who, what, why, stored_kind.endswith(FAILURE_MARK), code)
+        parts = stored_kind.removesuffix(FAILURE_MARK).split("/", 5)
+        kind, code, state, cause, first_ms, address = parts + [""] * (6 - len(parts))
+        entry = HistoryEntry(t_ms, kind, who, what, why, stored_kind.endswith(FAILURE_MARK), code)
+        return entry._replace(
+            address=address, first_ms=int(first_ms or 0), state=state, cause=cause
+        )
 
     def row(self) -> tuple[int, str, str, str, str]:
         """Return the values for the columns of the history table."""
-        kind = f"{self.kind}/{self.code}" + (FAILURE_MARK if self.is_failure else "")
+        parts = self.kind, self.code, self.state, self.cause, str(self.first_ms), self.address
+        kind = "/".join(parts) + (FAILURE_MARK if self.is_failure else "")
         return self.t_ms, kind, self.who, self.what, self.why
 
 

@@ -13,7 +13,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.protocol.outputs import EventOutput, LogEntry, LogValue, Publish
-from supvisors.domain.model import AddressState, CauseCode, ProcessEvent, ProcessState, namespec
+from supvisors.domain.model import (
+    AddressState,
+    CauseCode,
+    HealthLevel,
+    ProcessEvent,
+    ProcessState,
+    namespec,
+)
 from supvisors.domain.runs import STABLE_S
 from supvisors.journal import HistoryEntry, Journal
 from supvisors.journal.records import PROCESS_KIND, BoundedHistory
@@ -21,7 +28,7 @@ from supvisors.journal.records import PROCESS_KIND, BoundedHistory
 NS_PER_MS: Final = 1_000_000
 #: Maximum length of each text in an entry, in characters, because some values come from peers.
 LENGTH_MAX: Final = 2_000
-#: A step of a plan is listed this often while it recurs at intervals below `REPEAT_GAP_MS`, as it
+#: A step of a plan or an outage is listed this often while it recurs within `REPEAT_GAP_MS`, as it
 #: does when a program that keeps failing restarts its application.
 REPEATS_MAX: Final = 5
 REPEAT_GAP_MS: Final = 15 * 60_000
@@ -135,6 +142,8 @@ class SystemHistory:
         self._entries = BoundedHistory(found)
         #: How often each step of a plan has recurred, and when it last did.
         self._repeats: dict[tuple[str, str], tuple[int, int]] = {}
+        #: When each application that is Down was first seen in that status.
+        self._down_since_ms: dict[str, int] = {}
 
     def attach(self, journal: Journal) -> None:
         """Save the entries in a journal that was opened late, and add its older entries."""
@@ -148,7 +157,8 @@ class SystemHistory:
         template = TEMPLATES.get(log_entry.code)
         if template is None:
             return
-        facts = dict(log_entry.facts)
+        facts = dict(log_entry.facts + log_entry.unlogged)
+        state = facts.get("to") or facts.get("wanted") or facts.get("mode") or ""
         if facts.get("wanted") == "auto":
             is_process = ":" in str(facts["name"])
             facts["wanted"] = _PROCESS_RELEASED if is_process else _HOST_UNDRAINED
@@ -162,7 +172,27 @@ class SystemHistory:
             _render(template.why, facts),
             template.is_failure or facts.get("to") in _FAILED_STATES,
             log_entry.code,
+            address=str(facts.get("address") or ""),
+            first_ms=int(facts.get("first_ms") or 0),
+            state=str(state),
+            cause=str(facts.get("cause") or ""),
         )
+        self._append_unless_repeated(entry)
+
+    def add_outages(self, now_ms: int, health: Mapping[str, str]) -> None:
+        """Add an entry for each outage that has ended. `health` is empty while it is unknown."""
+        if not health:
+            return
+        before = self._down_since_ms
+        down = (name for name, level in health.items() if level == HealthLevel.DOWN)
+        self._down_since_ms = {name: before.get(name, now_ms) for name in down}
+        for name, since_ms in before.items():
+            if name in health and name not in self._down_since_ms:
+                why = f"the outage was detected {max(0, now_ms - since_ms) / 1000:.1f} s earlier"
+                entry = HistoryEntry(now_ms, "outage", name, "is no longer Down", why)
+                self._append_unless_repeated(entry._replace(code="outage_ended", first_ms=since_ms))
+
+    def _append_unless_repeated(self, entry: HistoryEntry) -> None:
         count = self._count_repeats(entry)
         if count > REPEATS_MAX:
             return
@@ -201,13 +231,13 @@ class SystemHistory:
         return [entry for entry in self._entries if entry.t_ms >= t_ms]
 
     def _count_repeats(self, entry: HistoryEntry) -> int:
-        """Return how often a step of a plan has recurred, or 0 for another kind of entry.
+        """Return how often a step of a plan or an outage has recurred, or 0 for another entry.
 
         An operator's command or a host's loss resets the counts, so that its effects are listed.
         """
         if entry.kind in ("operator", "loss"):
             self._repeats.clear()
-        if entry.kind != "plan":
+        if entry.kind not in ("plan", "outage"):
             return 0
         count, last_ms = self._repeats.get((entry.who, entry.what), (0, 0))
         count = count + 1 if entry.t_ms < last_ms + REPEAT_GAP_MS else 1

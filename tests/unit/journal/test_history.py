@@ -181,6 +181,39 @@ def test_code_is_stored_with_its_entry() -> None:
     assert (entry.code, HistoryEntry.from_row(*entry.row())) == ("host_lost", entry)
 
 
+def test_structured_fields_are_stored_and_older_rows_are_read() -> None:
+    history = SystemHistory(None)
+    facts = ("address", "b"), ("from", "RUNNING"), ("to", "SILENT"), ("because", "")
+    unlogged = ("cause", "inactive"), ("first_ms", 7)
+    history.add(LogEntry("", facts, code="host_state_changed", unlogged=unlogged))
+    (entry,) = history.since(0)
+    assert (entry.address, entry.state, entry.cause, entry.first_ms) == (
+        "b",
+        "SILENT",
+        "inactive",
+        7,
+    )
+    assert HistoryEntry.from_row(*entry.row()) == entry
+    older = HistoryEntry.from_row(1, "loss/host_lost!", "b", "", "")
+    assert older == HistoryEntry(1, "loss", "b", "", "", True, "host_lost")
+
+
+def test_outage_ends_only_when_another_status_is_observed() -> None:
+    history = SystemHistory(None)
+    history.add_outages(1000, {"shop": "Down", "removed": "Down", "replicated": "Degraded"})
+    history.add_outages(2000, {})
+    history.add_outages(3000, {"shop": "Down", "replicated": "Healthy"})
+    history.add_outages(4000, {"shop": "Degraded"})
+    assert [(e.who, e.first_ms, e.t_ms) for e in history.since(0)] == [("shop", 1000, 4000)]
+
+
+def test_outages_of_a_crash_loop_do_not_fill_the_history() -> None:
+    history = SystemHistory(None)
+    for second, level in enumerate(["Down", "Degraded"] * 100):
+        history.add_outages(1000 * second, {"shop": level})
+    assert len(history.since(0)) == REPEATS_MAX
+
+
 def test_the_codes_that_are_logged_are_exactly_those_with_a_template() -> None:
     root = Path(supvisors.__file__).parent
     values = []

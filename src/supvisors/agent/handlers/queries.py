@@ -144,6 +144,8 @@ def get_history(context: CommandContext, seconds: int) -> list[results.HistoryEn
             address=entry.address,
             count=entry.crashes or 1,
             first_ms=entry.first_ms or entry.t_ms,
+            state=entry.state,
+            cause=entry.cause,
         )
         for entry in context.history(since_ms)
     ]

@@ -308,7 +308,8 @@ class HostLosses:
             self._outbox.note("host has shut down", ("address", peer.name), code="host_shut_down")
         else:
             facts = ("address", peer.name), ("processes", _present_names(lost))
-            self._outbox.note("host lost", *facts, level="warn", code="host_lost")
+            seen = (("first_ms", peer.local_time_ms),)
+            self._outbox.note("host lost", *facts, level="warn", code="host_lost", unlogged=seen)
         # An agent that starts after the loss, or gets a second record of it, sees no change.
         shown = {each for each in self._processes.known_to(peer) if each.is_alive_at(peer)}
         touched = self._processes.replace(peer, lost.processes)

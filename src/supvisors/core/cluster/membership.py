@@ -272,6 +272,7 @@ class Membership(Reachability):
             ("to", address.state.name),
             ("because", trigger.value),
             code="host_state_changed",
+            unlogged=(("cause", trigger.name.lower()), ("first_ms", address.local_time_ms)),
         )
         self._publisher.address(address)
         if before is AddressState.RUNNING and address.state is AddressState.SILENT:

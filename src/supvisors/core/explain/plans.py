@@ -146,7 +146,8 @@ class Plans:
             *texts.log_facts(plan.cause, plan.application),
             ("text", text),
         )
-        self._outbox.note(reason, *facts, level="debug", code=code)
+        origin = ("address", plan.cause.address), ("cause", texts.process_cause(plan.cause).code)
+        self._outbox.note(reason, *facts, level="debug", code=code, unlogged=origin)
 
     def statuses(self, describe_entry: Callable[[str], str]) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, grouped by command or event, sorted by ID.

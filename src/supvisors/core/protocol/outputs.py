@@ -97,12 +97,14 @@ class LogEntry:
         level: `warn` if it needs attention, `info` if it interests operators, and `debug` if it
             interests only developers.
         code: the kind of history entry (see `journal/system_history.py`), or '' to only log it.
+        unlogged: further facts for the history entry, which are not written to the log.
     """
 
     reason: str
     facts: tuple[tuple[str, LogValue], ...] = ()
     level: Literal["debug", "info", "warn"] = "info"
     code: str = ""
+    unlogged: tuple[tuple[str, LogValue], ...] = ()
 
 
 @immutable
