@@ -183,6 +183,8 @@ test.each([
   ["ERROR request failed", "error"],
   ["WARNING retrying", "warning"],
   ["starting", "error"],
+  ["INFO listening", "error"],
+  ["DEBUG polling", "error"],
 ])("a traceback after '%s' has the level %s", (first, level) => {
   const traceback = 'Traceback (most recent call last):\n  File "a.py"\n    if DEBUG:\n';
   const chained = "\nDuring handling of the above exception, another exception occurred:\n\n";

@@ -33,14 +33,14 @@ function parseObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
-/** Returns a line's level. A stack trace has that of the line before it. */
+/** Returns a line's level. A traceback is an error, unless it was logged with a warning. */
 export function classify(
   text: string,
   before: Level,
   isInTraceback = false,
 ): { level: Level; isJson: boolean } {
   if (isInTraceback || text.startsWith(TRACEBACK))
-    return { level: before || "error", isJson: false };
+    return { level: before === "warning" ? before : "error", isJson: false };
   const fields = parseObject(text);
   if (fields) {
     const name = fields.level ?? fields.severity ?? fields.levelname ?? fields["log.level"];
