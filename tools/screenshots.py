@@ -119,6 +119,7 @@ def record(desktop: BrowserContext, phone: BrowserContext, shop: Shop) -> None:
     shop.gate.unlink()
     animation.record_until(gamma.get_by_role("link", name="shop:web_2 running"))
     expect(tab.main).to_contain_text("2 processes moved")
+    animation.record_until(tab.grid("Recent events").get_by_text("gamma; down for up to"))
     animation.hold(5000)
     animation.save("failover.gif")
 

@@ -3,8 +3,8 @@ import { computed } from "@preact/signals";
 import type { DryRun, Outcome, ParamsOf, Returning, Why } from "../api/types";
 import { applications, clusterSummary, hosts, processes, revision, seenBy } from "../state/cluster";
 import { copiesOf, isReachable, managed, members } from "../state/copies";
-import { formatList } from "../state/format";
-import { intents, isOwn } from "../state/summary";
+import { formatList, isOwn } from "../state/format";
+import { intents } from "../state/summary";
 
 type Call = {
   [C in Returning<Outcome>]: {

@@ -63,7 +63,7 @@ export type ExitFacts = Pick<
   "exit_code" | "signal" | "run_time_ms" | "spawn_error" | "restarts"
 >;
 
-export type Facts = ExitFacts & { reason: string };
+export type Facts = ExitFacts & { reason: string; cause?: string; previous_address?: string };
 
 export interface ProcessStatus {
   body: ProcessBody;

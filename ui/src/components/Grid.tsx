@@ -44,6 +44,8 @@ interface GridProps {
   onShown?: (keys: readonly string[], visible: string[]) => void;
   /** Called when the user presses Space on a row. */
   onSpace?: (key: string, withShift: boolean) => void;
+  /** Folds or unfolds a row after a click or Enter. Returns false if the row has no details. */
+  onFold?: (key: string) => boolean;
   /** Notes that float above the rows. */
   children?: ComponentChildren;
 }
@@ -103,6 +105,7 @@ export function Grid({
   isFeed,
   onShown,
   onSpace,
+  onFold,
   children,
 }: GridProps) {
   const id = useId();
@@ -146,7 +149,14 @@ export function Grid({
 
   const open = (key: string) => {
     setCursor(key);
-    if (subjectOf(key)) go(linkToDetail(subjectOf(key)));
+    if (onFold?.(key)) release();
+    else if (subjectOf(key)) go(linkToDetail(subjectOf(key)));
+  };
+  const onClick = (key: string, target: Element) => {
+    setCursor(key);
+    if (target.closest("a") || getSelection()?.type === "Range") return;
+    if (onFold?.(key)) release();
+    else if (!isFeed && !target.closest("button, label")) open(key);
   };
   const onKeyDown = (event: KeyboardEvent) => {
     const element = box.current;
@@ -217,13 +227,7 @@ export function Grid({
                 aria-selected={!isFeed && subjectOf(key) === query.value.show}
                 class={index === at ? "cursor" : undefined}
                 style={{ top: `${index * rowPx}px`, "--height": `${rowPx}px` }}
-                onClick={(event) =>
-                  isFeed ||
-                  (event.target as Element).closest("a, button, label") ||
-                  getSelection()?.type === "Range"
-                    ? setCursor(key)
-                    : open(key)
-                }
+                onClick={(event) => onClick(key, event.target as Element)}
               >
                 <Cells name={key} isCursor={index === at} />
               </div>

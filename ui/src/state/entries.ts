@@ -10,7 +10,7 @@ const FIRST_WINDOW_MS = 2000;
 export interface Entry {
   key: string;
   dateMs: number;
-  /** "event", "gap", or the kind of a history entry. */
+  /** "event", "gap", "incident", or the kind of a history entry. */
   kind: string;
   who: string;
   what: string;
@@ -21,6 +21,15 @@ export interface Entry {
   hostDateMs?: number;
   /** The event number on its host, which orders entries within one millisecond. */
   number?: number;
+  /** These are as in a history entry. For an event, `address` is the host that the process left. */
+  code?: string;
+  state?: string;
+  cause?: string;
+  address?: string;
+  count?: number;
+  firstMs?: number;
+  /** The entries of an incident, the newest first. */
+  details?: Entry[];
 }
 
 export interface Filter {
@@ -49,6 +58,9 @@ export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
     tone: toneOf(what, body.expected),
     hostDateMs: body.now * 1000,
     number: source[2],
+    state: what,
+    cause: facts?.cause,
+    address: facts?.previous_address,
   };
 }
 
@@ -72,17 +84,25 @@ export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
 }
 
 export function entryOfHistory(entry: HistoryEntry): Entry {
-  const { date_ms, first_ms, address, kind, who, what, why, failure } = entry;
+  const { date_ms, first_ms, address, kind, who, what, why, failure, code, state, cause, count } =
+    entry;
+  const hostState = code === "host_state_changed" && state;
   return {
     // A crash loop keeps its key while its count grows.
     key: kind === "crash" ? `${first_ms} ${who} ${address}` : `${date_ms} ${who} ${what} ${why}`,
     dateMs: date_ms,
     kind,
     who: who || "Supvisors",
-    what,
+    what: hostState || what,
     host: "",
     why,
-    tone: failure ? "bad" : undefined,
+    tone: failure ? "bad" : hostState ? toneOf(hostState) : undefined,
+    code,
+    state,
+    cause,
+    address,
+    count,
+    firstMs: first_ms,
   };
 }
 

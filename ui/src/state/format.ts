@@ -112,3 +112,10 @@ export const PROCESS_STATES: Record<number, string> = {
 
 /** Splits a sentence into possible names and the text between them. */
 export const pieces = (sentence: string) => sentence.split(/((?:[\s,;()#']|:(?=\s|$))+)/);
+
+export const OWN = ["supvisors", "supvisors_http", "supvisors_demo"];
+export const applicationOf = (name: string) => name.split(":", 1)[0] ?? "";
+
+/** Returns whether an application or a process is part of Supvisors. */
+export const isOwn = (name: string) =>
+  name.startsWith("supvisors") && OWN.includes(applicationOf(name));

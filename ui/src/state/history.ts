@@ -59,6 +59,11 @@ export class History {
     return Math.max(this.sinceMs, this.completeMs < Infinity ? this.completeMs : 0);
   }
 
+  /** Whether the range has more entries than were loaded. */
+  get isPartial(): boolean {
+    return this.completeMs < Infinity && this.completeMs > this.sinceMs;
+  }
+
   /** Adds entries, given oldest first. Duplicates are ignored, but a crash loop is updated. */
   add(entries: Entry[]): void {
     const { sinceMs, byKey } = this;

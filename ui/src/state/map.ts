@@ -2,8 +2,8 @@
 import { computed } from "@preact/signals";
 import type { ProcessBody } from "../api/types";
 import { clusterSummary, health, processes, revision } from "./cluster";
-import { byName, formatList, type Tone, toneOf, worstHealth } from "./format";
-import { hostsDown, isOwn } from "./summary";
+import { byName, formatList, isOwn, type Tone, toneOf, worstHealth } from "./format";
+import { hostsDown } from "./summary";
 
 export interface Look {
   tone: Tone;

@@ -14,6 +14,8 @@ const historyEntry = (date_ms: number, why = "") =>
     failure: false,
     address: "",
     count: 1,
+    state: "",
+    cause: "",
     first_ms: date_ms,
   });
 

@@ -1,4 +1,5 @@
 // Counts and problems derived from the cluster state.
+
 import { computed, untracked } from "@preact/signals";
 import type { ApplicationBody, ProcessBody, ProcessStatus } from "../api/types";
 import {
@@ -11,7 +12,7 @@ import {
   revision,
 } from "./cluster";
 import { type Filter, searchMatcher } from "./entries";
-import { exitText, toneOf, worstHealth } from "./format";
+import { applicationOf, exitText, isOwn, OWN, toneOf, worstHealth } from "./format";
 import type { Table } from "./table";
 
 export interface Counts {
@@ -48,13 +49,6 @@ export function stateOf(body: ProcessBody) {
 }
 
 export const hasFailed = ({ body }: ProcessStatus) => stateOf(body).tone === "bad";
-
-const OWN = ["supvisors", "supvisors_http", "supvisors_demo"];
-const applicationOf = (name: string) => name.split(":", 1)[0] ?? "";
-
-/** Returns whether an application or a process is part of Supvisors. */
-export const isOwn = (name: string) =>
-  name.startsWith("supvisors") && OWN.includes(applicationOf(name));
 
 /** Process counts by host and by application, and the failed processes, computed in one pass. */
 export const processCounts = computed(() => {

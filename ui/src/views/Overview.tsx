@@ -2,6 +2,7 @@
 
 import { builtInReason } from "../actions/catalogue";
 import { HealthBadge } from "../components/HealthBadge";
+import { Clock } from "../components/text";
 import { clusterSummary, freshness, hosts } from "../state/cluster";
 import { formatNumber } from "../state/format";
 import { useHistory } from "../state/history";
@@ -9,7 +10,7 @@ import { linkTo } from "../state/route";
 import { hostsDown } from "../state/summary";
 import { ClusterMap } from "./overview/ClusterMap";
 import { Problems } from "./overview/Problems";
-import { EntryGrid, HOUR_MS } from "./Timeline";
+import { EntryGrid, HOUR_MS, rowsOf } from "./Timeline";
 import "./Overview.css";
 
 function Share(props: { good: number; all: number; label: string; to: "hosts" | "applications" }) {
@@ -54,15 +55,22 @@ function Health() {
 }
 
 function RecentEvents() {
+  const history = useHistory({ spanMs: 8 * HOUR_MS }, {}, 500);
   return (
     <section class="box recent-events">
       <div class="box-head">
         <h2>Recent events</h2>
+        {history.isPartial && (
+          <span class="quiet">
+            since <Clock dateMs={history.firstMs} />
+          </span>
+        )}
         <a href={linkTo("timeline")}>Open the timeline</a>
       </div>
       <EntryGrid
         label="Recent events"
-        history={useHistory({ spanMs: 8 * HOUR_MS }, {}, 50)}
+        history={history}
+        entries={rowsOf(history, {})}
         empty="No events in the last 8 hours."
       />
     </section>

@@ -1,17 +1,28 @@
 // The timeline: what happened, where, why and by whom, the newest first.
-import { useMemo } from "preact/hooks";
+import { ChevronDown, ChevronRight } from "lucide-preact";
+import { useMemo, useState } from "preact/hooks";
 import { serverNowMs } from "../api/socket";
 import { FilterBar, filterScope } from "../components/FilterBar";
 import { Cell, Grid } from "../components/Grid";
 import { HeldList } from "../components/held";
 import { progressText } from "../components/plans";
 import { Histogram } from "../components/plots";
-import { Choice, Clock, clockText, kindOf, Name, Sentence, State } from "../components/text";
-import { clockAheadMs, clusterSummary } from "../state/cluster";
+import {
+  Choice,
+  Clock,
+  clockText,
+  kindOf,
+  Name,
+  Sentence,
+  State,
+  TONE_ICONS,
+} from "../components/text";
+import { clockAheadMs, clusterSummary, freshness } from "../state/cluster";
 import { type Entry, entryTest, type Filter } from "../state/entries";
-import { dateText, formatDuration } from "../state/format";
+import { dateText, formatDuration, isOwn, pluralize } from "../state/format";
 import { type History, useHistory } from "../state/history";
-import { go, linkTo, linkWith, query } from "../state/route";
+import { groupIncidents, isInternal } from "../state/incidents";
+import { go, linkTo, linkWith, type Query, query } from "../state/route";
 import { STATES } from "./Processes";
 
 export const HOUR_MS = 3_600_000;
@@ -20,7 +31,61 @@ const DEFAULT_SPAN_MS = 2 * HOUR_MS;
 /** An event published this long after it occurred was recovered after a downtime. */
 const LATE_MS = 5000;
 
-function EntryCells({ entry }: { entry: Entry }) {
+/** The value of `kind` in the URL that lists every entry, with nothing grouped or hidden. */
+const ALL = "all";
+
+/** Returns the incidents and other entries that match a filter. */
+export function rowsOf({ entries }: History, filter: Query): Entry[] {
+  const { find, wrong, state, host, application, process, kind, until } = filter;
+  const matches = entryTest({ find, wrong });
+  const hasInternal = kind === ALL || find || isOwn(process ?? application ?? "");
+  const isListed = (entry: Entry) => hasInternal || !isInternal(entry);
+  // These filters load only a part of an incident, so its summary could be wrong.
+  if (state || host || application || process || kind)
+    return entries.filter(isListed).filter(matches);
+  const { master, quorum, application_health } = clusterSummary.value;
+  const health = freshness.value === "live" && master && quorum ? application_health : {};
+  return groupIncidents(entries, { endsNow: !until, health }).flatMap((row) => {
+    if (!row.details) return isListed(row) && matches(row) ? row : [];
+    if (matches(row) && !find) return { ...row, details: row.details.filter(isListed) };
+    const found = find ? row.details.filter(matches) : [];
+    return found.length ? { ...row, details: found } : matches(row) ? row : [];
+  });
+}
+
+interface Row {
+  entry: Entry;
+  isUnfolded?: boolean;
+  isDetail?: boolean;
+}
+
+function IncidentCells({ entry, isUnfolded }: Row) {
+  const { dateMs, who, what, why, tone = "rest", details = [] } = entry;
+  const kind = kindOf(who);
+  const Icon = TONE_ICONS[tone];
+  return (
+    <>
+      <Cell>
+        <Clock dateMs={dateMs} />
+      </Cell>
+      <div role="gridcell" class="incident" aria-colspan={3} aria-expanded={!!isUnfolded}>
+        <p title={`${who} ${what}${why && ` · ${why}`}`}>
+          <span class={`state ${tone}`}>
+            <Icon />
+          </span>
+          <b>
+            {kind ? <Name kind={kind} name={who} inGrid /> : who} {what}
+          </b>
+          {why && ` · ${why}`}
+        </p>
+        <span class="wide">{pluralize(details.length, "entry", "entries")}</span>
+        {isUnfolded ? <ChevronDown /> : <ChevronRight />}
+      </div>
+    </>
+  );
+}
+
+function EntryCells({ entry, isDetail }: Row) {
   const { dateMs, who, what, host, tone, hostDateMs } = entry;
   const kind = kindOf(who);
   const happenedMs = hostDateMs ? hostDateMs - clockAheadMs(host) : dateMs;
@@ -30,9 +95,9 @@ function EntryCells({ entry }: { entry: Entry }) {
       : entry.why;
   return (
     <>
-      <Cell>
+      <div role="gridcell" class={isDetail ? "nested" : undefined}>
         <Clock dateMs={dateMs} />
-      </Cell>
+      </div>
       <Cell title={who}>{kind ? <Name kind={kind} name={who} inGrid /> : who}</Cell>
       <Cell title={what}>
         {tone ? <State name={what} tone={tone} /> : what}
@@ -46,7 +111,9 @@ function EntryCells({ entry }: { entry: Entry }) {
 interface EntryGridProps {
   label: string;
   history: History;
-  entries?: Entry[];
+  entries: Entry[];
+  /** Incidents are unfolded at first, to show what a search has found. */
+  unfolds?: boolean;
   scope?: string;
   empty?: string;
 }
@@ -54,23 +121,42 @@ interface EntryGridProps {
 export function EntryGrid({
   label,
   history,
-  entries = history.entries,
+  entries,
+  unfolds = false,
   scope,
   empty = "No events in this period.",
 }: EntryGridProps) {
   void history.revision.value;
-  const keys = entries.map((entry) => entry.key);
+  const [chosen, setChosen] = useState<Record<string, boolean>>({});
+  const rows = new Map<string, Row>();
+  for (const entry of entries) {
+    const isUnfolded = entry.details && (chosen[`${unfolds} ${entry.key}`] ?? unfolds);
+    rows.set(entry.key, { entry, isUnfolded });
+    for (const detail of (isUnfolded && entry.details) || [])
+      rows.set(detail.key, { entry: detail, isDetail: true });
+  }
+  const keys = [...rows.keys()];
   // A frozen list still shows entries that the history has already dropped.
   const [kept, Cells] = useMemo(() => {
     const kept = {
-      keys: [] as readonly string[],
-      entries,
-      get: (key: string) => kept.entries[kept.keys.indexOf(key)] as Entry,
+      current: rows,
+      frozen: rows,
+      get: (key: string) => (kept.current.get(key) ?? kept.frozen.get(key)) as Row,
     };
-    return [kept, ({ name }: { name: string }) => <EntryCells entry={kept.get(name)} />] as const;
+    const Cells = ({ name }: { name: string }) => {
+      const row = kept.get(name);
+      return row.entry.details ? <IncidentCells {...row} /> : <EntryCells {...row} />;
+    };
+    return [kept, Cells] as const;
   }, []);
+  kept.current = rows;
+  const fold = (key: string) => {
+    const { entry, isUnfolded } = kept.get(key);
+    if (entry.details) setChosen({ ...chosen, [`${unfolds} ${key}`]: !isUnfolded });
+    return !!entry.details;
+  };
   const subjectOf = (key: string) => {
-    const { who } = kept.get(key);
+    const { who } = kept.get(key).entry;
     return kindOf(who) ? `${kindOf(who)}:${who}` : "";
   };
   const isRead = history.completeMs < Infinity;
@@ -86,7 +172,8 @@ export function EntryGrid({
         Cells={Cells}
         subjectOf={subjectOf}
         scope={`${isRead} ${scope}`}
-        onShown={(shown) => shown === keys && Object.assign(kept, { keys, entries })}
+        onShown={(shown) => shown === keys && Object.assign(kept, { frozen: rows })}
+        onFold={fold}
         empty={
           isComplete
             ? empty
@@ -112,7 +199,7 @@ export function OwnTimeline({ filter }: { filter: Filter }) {
         </span>
         <a href={linkTo("timeline", filter)}>Open in the timeline</a>
       </p>
-      <EntryGrid label="Related events" history={history} />
+      <EntryGrid label="Related events" history={history} entries={rowsOf(history, filter)} />
     </>
   );
 }
@@ -150,15 +237,15 @@ function RunningPlans() {
 }
 
 export function Timeline() {
-  const { find, wrong, state, host, application, process, span, until, kind } = query.value;
+  const { find, state, host, application, process, span, until, kind } = query.value;
   const spanMs = whole(span) ?? DEFAULT_SPAN_MS;
   const history = useHistory(
     { spanMs, untilMs: whole(until) },
-    { state, host, application, process, kind },
+    { state, host, application, process, kind: kind === ALL ? undefined : kind },
   );
-  const { sinceMs, untilMs, completeMs, firstMs } = history;
-  const entries = history.entries.filter(entryTest({ find, wrong }));
-  const isPartial = firstMs === completeMs && completeMs > sinceMs;
+  const { sinceMs, untilMs, completeMs, firstMs, isPartial } = history;
+  const rows = rowsOf(history, query.value);
+  const entries = rows.flatMap((row) => row.details ?? row);
   const spans = [...new Set([...SPANS_MS, spanMs])].map(
     (each) => [each === DEFAULT_SPAN_MS ? "" : `${each}`, formatDuration(each)] as const,
   );
@@ -167,17 +254,19 @@ export function Timeline() {
       <FilterBar
         states={STATES}
         hasPlaces
-        hidesMore={!!(state || host || application || process || kind)}
+        hidesMore={!!(state || host || application || process || (kind && kind !== ALL))}
         shown={entries.length}
         all={history.entries.length}
         rows={() =>
-          entries.map((each) => [
-            `${dateText(each.dateMs, true)}Z`,
-            each.who,
-            each.what,
-            each.host,
-            each.why,
-          ])
+          rows
+            .flatMap((row) => [row, ...(row.details ?? [])])
+            .map((each) => [
+              `${dateText(each.dateMs, true)}Z`,
+              each.who,
+              each.what,
+              each.host,
+              each.why,
+            ])
         }
       >
         <Choice
@@ -190,7 +279,8 @@ export function Timeline() {
           label="Show"
           value={kind}
           options={[
-            ["", "everything"],
+            ["", "by incident"],
+            [ALL, "every entry"],
             ["plan", "plans"],
           ]}
           choose={(kind) => go(linkWith({ kind }))}
@@ -227,7 +317,8 @@ export function Timeline() {
       <EntryGrid
         label="Timeline"
         history={history}
-        entries={entries}
+        entries={rows}
+        unfolds={!!find}
         scope={`${filterScope()} ${span} ${until} ${kind}`}
         empty="No events in this period match the filter."
       />
