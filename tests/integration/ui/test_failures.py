@@ -34,6 +34,7 @@ def expect_stale(tab: Tab, fragment: str) -> None:
 def test_many_open_browser_tabs_all_receive_live_updates(
     context: BrowserContext, shop: Shop, count: int
 ) -> None:
+    shop.supervisords["beta"].ctl("stop", "tool:idle")  # the previous case has started it
     tabs = [Tab(context, f"{shop.admin.url}/#/processes") for _ in range(count)]
     for tab in tabs:
         expect(tab.row("tool:idle")).to_contain_text("STOPPED")
