@@ -36,7 +36,7 @@ def _strategy(text: str) -> str | int:
 FLAGS = {
     "wait": Flag("--nowait", value=True),
     "strategy": Flag("--strategy=STRATEGY", "", _strategy),
-    "where": Flag("--address=ADDRESS", "", str),
+    "where": Flag("--host=HOST", "", str),
     "bytes": Flag("--bytes=NUMBER", 1600, int),
 }
 READ = {"conciliation_strategy": _strategy}
@@ -89,6 +89,7 @@ def _read_flags(names: list[str], line: str) -> tuple[dict[str, object], str]:
         word, *rest = line.split(None, 1)
         line = rest[0] if rest else ""
         key, equals, text = word.partition("=")
+        key = "--host" if key == "--address" else key
         if key not in by_key:
             raise UsageError(f"unknown option {key}")
         flag = FLAGS[by_key[key]]

@@ -151,6 +151,17 @@ def test_a_group_name_selects_its_processes(
     assert sorted(set(re.findall(r"\b(?:shop|ntp):\w+", output(hosts, line)))) == names
 
 
+@pytest.mark.parametrize(
+    "line",
+    ["tail shop:web", "events --since 1h --json", "what-if stop shop:web", "debug loglevel info"],
+)
+def test_host_and_address_select_the_same_host(hosts: LiveCluster, line: str) -> None:
+    hosts.by_name["beta"].wait_output("shop:web", "2000")
+    selected = output(hosts, f"{line} --host beta")
+    assert selected == output(hosts, f"{line} --address beta")
+    assert selected not in ("", output(hosts, line))
+
+
 def test_tail_counts_lines_beyond_the_default_size(hosts: LiveCluster) -> None:
     hosts.by_name["alpha"].wait_output("shop:web", "2000")
     shown = output(hosts, "tail -n 1000 shop:web --address alpha")

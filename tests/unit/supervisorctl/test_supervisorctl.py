@@ -121,6 +121,7 @@ def test_a_command_calls_its_method(
     ("line", "call"),
     [
         ("stail g:n", ("tail_process", "g:n", "", "stdout", 1600)),
+        ("stail --host=beta g:n", ("tail_process", "g:n", "beta", "stdout", 1600)),
         (
             "stail --bytes=99 --address=beta g:n stderr",
             ("tail_process", "g:n", "beta", "stderr", 99),

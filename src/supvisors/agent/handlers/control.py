@@ -61,7 +61,7 @@ def startable_here(context: CommandContext, named: str, extra_args: str) -> dict
         raise CommandRejectedError(
             "BAD_NAME",
             f"{missing[0]} is not configured on this host ({view.local}). Hint: name a host that "
-            f"has the program, with 'supvisors start {missing[0]} --address HOST'",
+            f"has the program, with 'supvisors start {missing[0]} --host HOST'",
         )
     _check_args(context, targets, extra_args, is_here=True)
     return {name: here[name] for name in targets}
@@ -201,7 +201,7 @@ def restart_on_host(
         raise CommandRejectedError(
             "NOT_RUNNING",
             f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
-            f"{named} --address {address}'",
+            f"{named} --host {address}'",
         )
     return _start("restart_process", context, "", targets, extra_args, wait, address)
 
@@ -479,7 +479,7 @@ def check_not_http_server(targets: Sequence[str]) -> None:
     """Reject a command that would stop the HTTP server, and with it the hooks, on all hosts."""
     if HTTP_SERVER in targets:
         hint = (
-            f"name one host, as in 'supvisors stop {HTTP_SERVER} --address HOST', or remove "
+            f"name one host, as in 'supvisors stop {HTTP_SERVER} --host HOST', or remove "
             "http_port from that host's configuration"
         )
         raise CommandRejectedError(

@@ -51,7 +51,7 @@ class Outcome:
         if extra_args and not is_changed:
             command = f"'supvisors restart {self._name}'"
             if self._host:
-                command = f"'supvisors restart {self._name} --address {self._host}'"
+                command = f"'supvisors restart {self._name} --host {self._host}'"
             raise CommandRejectedError(
                 "ALREADY_STARTED",
                 f"{self._name} is already running{self._on_host}. Hint: to apply 'args', "
@@ -146,7 +146,7 @@ class Outcome:
         note = (
             f"{self._name} is not running on {listed(idle)}. The program is not listed in "
             "the rules file, so 'supvisors start' starts it on one host only. Run 'supvisors "
-            f"start {self._name} --address HOST' for each other host that should run it"
+            f"start {self._name} --host HOST' for each other host that should run it"
         )
         return [note] if running and idle else []
 

@@ -111,7 +111,7 @@ def start(
     The command waits until the programs are running, and also succeeds if they were already
     running. If a program fails to start, it prints the reason and exits with status 1.
 
-    With --address, the program starts on that host. The command fails if the host is drained or
+    With --host, the program starts on that host. The command fails if the host is drained or
     unsuitable, or if the program may run only once and already runs elsewhere.
 
     With --all, the applications start in the order of their start_sequence, including those that
@@ -166,7 +166,7 @@ def stop(
     restart, until you start it. The command also succeeds if the programs were already
     stopped.
 
-    With --address, only the copy on that host stops, and the other copies keep running.
+    With --host, only the copy on that host stops, and the other copies keep running.
 
     The name 'supvisors' refers to the Supvisors agent, which is stopped on this host only.
 
@@ -210,7 +210,7 @@ def restart(
 
     The programs are stopped and then started again. A program that runs on several hosts is
     restarted on all of them. Use --rolling to keep the other copies running in the meantime, or
-    --address to restart only the copy on one host.
+    --host to restart only the copy on one host.
     """
     agent = connect(conf)
     if is_own_agent(name) and not (address or strategy or extra_args):
@@ -322,10 +322,10 @@ def check_start_selection(
     _check_one_of({"NAME": name != "", "--all": is_all, "--any": pattern is not None})
     if is_all and (address or extra_args or here or strategy):
         raise typer.BadParameter(
-            "--all cannot be combined with --address, --args, --here or --strategy"
+            "--all cannot be combined with --host, --args, --here or --strategy"
         )
     if pattern is not None and address:
-        raise typer.BadParameter("--any cannot be combined with --address")
+        raise typer.BadParameter("--any cannot be combined with --host")
     if pattern is not None and here and strategy:
         raise typer.BadParameter("--here cannot be combined with --strategy")
 
@@ -334,7 +334,7 @@ def check_stop_selection(name: str, is_all: bool, address: str | None) -> None:
     """Raise a usage error unless the options of a stop fit exactly one command of the API."""
     _check_one_of({"NAME": name != "", "--all": is_all})
     if is_all and address:
-        raise typer.BadParameter("--all cannot be combined with --address")
+        raise typer.BadParameter("--all cannot be combined with --host")
 
 
 def _check_one_of(choices: dict[str, bool]) -> None:

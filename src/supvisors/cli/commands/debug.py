@@ -55,6 +55,7 @@ def loglevel(
     address: Annotated[
         str,
         typer.Option(
+            "--host",
             "--address",
             metavar="HOST",
             show_default=False,

@@ -18,7 +18,6 @@ from supvisors.cli.remote.names import as_namespec, expand
 from supvisors.cli.remote.server import connect
 from supvisors.cli.setup.conf_option import ConfOption
 from supvisors.cli.setup.event_port import (
-    HostOption,
     KeyOption,
     PortOption,
     SecondsOption,
@@ -56,7 +55,15 @@ def events(
             help=f"The kinds of event to show: {', '.join(HEADERS)}. The default is all.",
         ),
     ] = None,
-    host: HostOption = EVENT_HOST,
+    hosts: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--host",
+            metavar="HOST",
+            help="Show only the named host. Can be repeated. With --port or --key, this is instead "
+            "the machine to connect to.",
+        ),
+    ] = None,
     port: PortOption = None,
     server_key: ServerKeyOption = None,
     key: KeyOption = None,
@@ -96,6 +103,11 @@ def events(
     status 1.
     """
     chosen = _parse_headers(headers or [])
+    host = EVENT_HOST
+    if hosts and (port or key or hosts[-1] in (EVENT_HOST, "localhost")):
+        host = hosts[-1]
+    elif hosts:
+        address = [*hosts, *(address or ())]
     process = process and [as_namespec(name) for name in process]
     if process and not port and host == EVENT_HOST:
         with suppress(CommandError):  # the event port needs no configuration file

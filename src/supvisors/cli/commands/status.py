@@ -79,6 +79,8 @@ def status(
     address: Annotated[
         list[str] | None,
         typer.Option(
+            "--host",
+            "--address",
             metavar="HOST",
             show_default=False,
             help="Show only the named host and the programs that run on it. Can be repeated.",
@@ -139,7 +141,7 @@ def status(
             "NAME": names and not availability,
             "--all": show_all,
             "--failed": failed,
-            "--address": address,
+            "--host": address,
             "--check": check,
             "--watch": watched,
         }

@@ -98,6 +98,8 @@ def tail(
     address: Annotated[
         str,
         typer.Option(
+            "--host",
+            "--address",
             metavar="HOST",
             show_default=False,
             help="Read the log on the named host.",

@@ -49,6 +49,8 @@ def demo(
     addresses: Annotated[
         int | None,
         typer.Option(
+            "--hosts",
+            "--addresses",
             min=1,
             max=len(NAMES),
             help="Number of hosts. Defaults to 3, or 5 with --cluster.",
@@ -252,6 +254,6 @@ def _host_failure(running: Sequence[SupervisordHost]) -> CommandError:
     first = running[0]
     return CommandError(
         f"the agent of {first.name} did not respond within {STEP_TIMEOUT_S:.0f} s, because this "
-        "machine is overloaded or the agent cannot start. Try again with '--addresses 1'. The "
+        "machine is overloaded or the agent cannot start. Try again with '--hosts 1'. The "
         f"last log line of its supervisord was: {first.last_log_line()}"
     )

@@ -204,6 +204,7 @@ AddressArgument = Annotated[
 AddressOption = Annotated[
     str | None,
     typer.Option(
+        "--host",
         "--address",
         metavar="HOST",
         show_default=False,

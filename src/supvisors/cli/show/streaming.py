@@ -46,7 +46,7 @@ ProcessOption = Annotated[
 ]
 AddressOption = Annotated[
     list[str] | None,
-    typer.Option(metavar="HOST", help="Show only the named host. Can be repeated."),
+    typer.Option(metavar="HOST", help="Show only the named host, even with --port or --key."),
 ]
 
 

@@ -521,7 +521,7 @@ class ProcessDiagnosis:
             is_stopped = process.managed and replica is not None and _is_left_stopped(replica)
             if address.state is not AddressState.RUNNING or is_stopped:
                 continue
-            fix = f"to start it, run 'supvisors start {name} --address {where}'"
+            fix = f"to start it, run 'supvisors start {name} --host {where}'"
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
                 since = format_duration(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
@@ -720,7 +720,7 @@ def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
         fix = f"run 'supvisors restart {name}' to move it to a free machine"
         yield Finding(Notice("not_apart", f"{name} {shared}", fix, run.address, f"process:{name}"))
     if run and run.is_active and not texts.is_allowed(cluster, slot, run.address):
-        fix = f"stop {name} --address {run.address}" if slot.replica else f"restart {name}"
+        fix = f"stop {name} --host {run.address}" if slot.replica else f"restart {name}"
         yield Finding(
             Notice(
                 "process_misplaced",

@@ -170,7 +170,7 @@ _BY_POLICY: Final = (
 _InfoAt = Callable[[str, str], ProcessInfo | None]
 
 _START: Final = "run 'supvisors start {name}' to start it"
-_ERRORS: Final = "run 'supvisors tail {name} --stderr --address {host}' to see its errors"
+_ERRORS: Final = "run 'supvisors tail {name} --stderr --host {host}' to see its errors"
 _NOT_SPAWNED: Final = (
     "correct the program's section in Supervisor's configuration on {host} and run "
     "'supvisors cluster update'"
@@ -223,7 +223,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     ),
     (State.ABSENT, Reason.HOST_JOINED_LATE): (
         "{subject} joined after the application had started, and a wait_exit job does not run then",
-        "run 'supvisors start {name} --address {subject}'",
+        "run 'supvisors start {name} --host {subject}'",
     ),
     (State.ABSENT, Reason.PROGRAM_REMOVED): (
         "the program was removed from {subject}",
@@ -630,7 +630,7 @@ def hint(cluster: Cluster, outcome: Outcome, info_at: _InfoAt = lambda _name, _h
     if text == _START and slot.desired.is_disabled:
         text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
     if slot.replica:
-        text = text.replace("start {name}'", "start {name} --address {host}'")
+        text = text.replace("start {name}'", "start {name} --host {host}'")
     info = info_at(slot.namespec, _host(outcome))
     return _with_readable_log(text, cluster, outcome, info).format(
         name=slot.namespec,

@@ -383,14 +383,14 @@ class Requests:
                 why = "each host runs its own copy" if process.managed else "it has no rule"
                 text = (
                     f"{name} cannot be moved, because {why}. Hint: run 'supvisors stop {name} "
-                    f"--address HOST' and 'supvisors start {name} --address HOST'"
+                    f"--host HOST' and 'supvisors start {name} --host HOST'"
                 )
                 raise RequestRejectedError("FAILED", text)
             if process.rule.wait_exit or process.rule.schedule:
                 kind = "scheduled" if process.rule.schedule else "wait_exit"
                 text = (
                     f"{name} cannot be moved, because it is a {kind} job. Hint: when it has "
-                    f"ended, run 'supvisors start {name} --address {cause.address}'"
+                    f"ended, run 'supvisors start {name} --host {cause.address}'"
                 )
                 raise RequestRejectedError("FAILED", text)
             outcome = self._control_loop.get(slot_key(name))
@@ -398,7 +398,7 @@ class Requests:
             if not process.awake and not awaits_host:
                 text = (
                     f"{name} is not running, so there is nothing to move. Hint: run 'supvisors "
-                    f"start {name} --address {cause.address}'"
+                    f"start {name} --host {cause.address}'"
                 )
                 raise RequestRejectedError("NOT_RUNNING", text)
             is_there = cause.address in self._active_hosts(process)
