@@ -149,7 +149,7 @@ class SectionWatch:
         self._attempts: dict[str, tuple[float, str]] = {}
 
     def adopt(self, loaded: GroupSections, stored: StoredSections) -> None:
-        """Submit the new groups one by one, so that a mistake in one does not affect another."""
+        """Submit the new groups one by one, so that an error in one does not affect another."""
         self._new = new = [name for name in loaded if name not in stored.groups]
         self._attempts = {name: each for name, each in self._attempts.items() if name in new}
         since_s = time.monotonic() - ADOPTION_RETRY_S

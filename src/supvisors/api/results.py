@@ -215,7 +215,7 @@ class AssessmentBody(TypedDict):
 
 
 class JobBody(TypedDict):
-    """A scheduled job. `why` describes it in words.
+    """A scheduled job. `why` is a summary for people.
 
     `result` is that of its last run, which ended at `ended_ms`: `succeeded`, `failed`, `stopped`,
     `interrupted`, or empty. `failed` is true from a failed run until one succeeds. `next_ms` is 0

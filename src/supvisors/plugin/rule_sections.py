@@ -1,6 +1,6 @@
 """Collects the rule options of the groups with `failover`, and adds their floating addresses.
 
-No mistake in these options may stop supervisord, so only the agent validates them.
+An error in these options must not stop supervisord, so only the agent validates them.
 """
 
 from __future__ import annotations

@@ -6,14 +6,14 @@ import dataclasses
 from collections.abc import Iterator
 from enum import Enum
 
-from supvisors.domain.model import ApplicationRule, ExtraArgs, Failover, ProcessRule
+from supvisors.domain.model import ApplicationRule, Check, ExtraArgs, Failover, ProcessRule
 from supvisors.domain.runs import hide_url_secrets
 from supvisors.rules.checks import CHECK_ELEMENTS, attributes_of
-from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication
+from supvisors.rules.cluster_rules import ClusterRules, ManagedApplication, Program
 from supvisors.rules.self_fence import AUTO
 from supvisors.rules.table import size_text
 
-_Rule = ApplicationRule | ProcessRule
+_Declared = ManagedApplication | Program
 
 
 def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
@@ -26,7 +26,7 @@ def changes(old: ClusterRules, new: ClusterRules) -> Iterator[str]:
         if after is None:
             yield f"- application {name}"
             continue
-        yield from _change(f"application {name}", before.rule if before else None, after.rule)
+        yield from _change(f"application {name}", before, after)
         old_programs = _programs(before) if before is not None else {}
         new_programs = _programs(after)
         for label in sorted(old_programs | new_programs):
@@ -41,28 +41,30 @@ def _name(application: ManagedApplication) -> str:
     return f"/{application.name}/" if application.is_pattern else application.name
 
 
-def _programs(application: ManagedApplication) -> dict[str, ProcessRule]:
+def _programs(application: ManagedApplication) -> dict[str, Program]:
     name = _name(application)
     return {
-        f"{'pattern' if each.is_pattern else 'program'} {name}:{each.text}": each.rule
+        f"{'pattern' if each.is_pattern else 'program'} {name}:{each.text}": each
         for each in application.programs
     }
 
 
-def _change(label: str, before: _Rule | None, after: _Rule) -> Iterator[str]:
-    old = _elements(before or type(after)())
-    new = _elements(after)
-    names = [name for name in new if old[name] != new[name]]
+def _change(label: str, before: _Declared | None, after: _Declared) -> Iterator[str]:
+    """Yield a line with the changed settings. Implied ones appear only if no other has changed."""
+    new = _elements(after.rule)
     if before is None:
-        values = ", ".join(f"{name} {new[name]}" for name in names)
+        values = ", ".join(f"{name} {new[name]}" for name in new if name in after.lines)
         yield f"+ {label}: {values}" if values else f"+ {label}"
-    elif names:
+        return
+    old = _elements(before.rule)
+    if changed := [name for name in new if old[name] != new[name]]:
+        names = [name for name in changed if name in before.lines or name in after.lines] or changed
         yield f"~ {label}: " + ", ".join(f"{name} {old[name]} -> {new[name]}" for name in names)
-    elif before != after:
+    elif before.rule != after.rule:
         yield f"~ {label}: the value of a header"
 
 
-def _elements(rule: _Rule) -> dict[str, str]:
+def _elements(rule: ApplicationRule | ProcessRule) -> dict[str, str]:
     elements = {field.name: _text(getattr(rule, field.name)) for field in dataclasses.fields(rule)}
     if rule.self_fence == AUTO:
         elements["self_fence"] = "auto"
@@ -77,13 +79,20 @@ def _elements(rule: _Rule) -> dict[str, str]:
         elements["memory_limit"] = size_text(limit_bytes) if limit_bytes else "none"
         for name in CHECK_ELEMENTS:
             check = getattr(rule, name)
-            attributes = attributes_of(check, name).items() if check else ()
-            elements[name] = (
-                " ".join(f"{key}={_text(value)}" for key, value in attributes) or "none"
-            )
+            elements[name] = _check_text(check, name) if check else "none"
     elif rule.failover is None:
         elements["failover"] = "none"
     return elements
+
+
+def _check_text(check: Check, element: str) -> str:
+    """Return the attributes of a check that differ from their defaults."""
+    defaults = attributes_of(Check(check.kind, **CHECK_ELEMENTS[element].defaults), element)
+    return " ".join(
+        f"{key}={_text(value)}"
+        for key, value in attributes_of(check, element).items()
+        if key == check.kind or value != defaults.get(key)
+    )
 
 
 def _text(value: object) -> str:

@@ -62,15 +62,16 @@ class Diagnostics:
 
     def add_error(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
         """Record an error. `path` identifies the element; see `join`."""
-        self.problems.append(self._make_problem(line, path, problem, hint, value))
+        self.problems.append(self.make_problem(line, path, problem, hint, value))
 
     def add_warning(self, line: int, path: str, problem: str, hint: str, value: str = "") -> None:
         """Record a warning. `path` identifies the element; see `join`."""
-        self.warnings.append(self._make_problem(line, path, problem, hint, value))
+        self.warnings.append(self.make_problem(line, path, problem, hint, value))
 
-    def _make_problem(
-        self, line: int, path: str, problem: str, hint: str, value: str
+    def make_problem(
+        self, line: int, path: str, problem: str, hint: str, value: str = ""
     ) -> ConfigProblem:
+        """Return a message in the syntax of the file that has the line, without recording it."""
         value = hide_url_secrets(value)
         for xml, option in _AS_OPTIONS if isinstance(line, OptionLine) else ():
             problem = re.sub(xml, option, problem)

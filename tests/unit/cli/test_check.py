@@ -509,3 +509,9 @@ def test_check_starts_no_program_and_leaves_no_files(tmp_path: Path) -> None:
     assert run("check", conf, TMPDIR=str(temporary)).returncode == 0
     assert sorted(os.listdir(tmp_path)) == ["supervisord.conf", "tmp"]
     assert list(temporary.iterdir()) == []
+
+
+def test_failover_notes_about_options_do_not_use_xml(tmp_path: Path) -> None:
+    program = "[program:web]\ncommand = sleep 1\nfailover = spread\ninstances = each\n"
+    gap = examine(read(str(write(tmp_path, BASE + program)))).failover_gaps[-1]
+    assert_mentions(str(gap.note), "because instances is", "instances option")

@@ -29,3 +29,16 @@ def test_lists_added_removed_and_changed_rules() -> None:
         "- program shop:gone",
     ]
     assert list(changes(new, new)) == []
+
+
+def test_new_rules_are_listed_as_written_without_their_defaults() -> None:
+    new = parsed(
+        '<application name="shop"><failover>spread</failover><program name="db">'
+        '<required>false</required><loading>5</loading><liveness tcp="1" period="2"/>'
+        "<instances>each</instances><memory_limit>1GB</memory_limit></program></application>"
+    )
+    assert list(changes(parsed(""), new)) == [
+        "+ application shop: failover spread",
+        "+ program shop:db: required false, expected_loading 5, liveness tcp=localhost:1 period=2, "
+        "instances each, memory_limit 1GB",
+    ]

@@ -124,6 +124,5 @@ def test_digest_and_changes_cover_the_checks() -> None:
     assert book(in_program('<readiness period="1" tcp="localhost:1"/>')).digest == old.digest
     assert book(in_program('<readiness tcp="1" within="9"/>')).digest != old.digest
     assert list(changes(old, book(in_program("<memory_limit>1024MB</memory_limit>")))) == [
-        "~ program shop:web: readiness tcp=localhost:1 period=1 timeout=5 within=60 -> none, "
-        "memory_limit none -> 1GB"
+        "~ program shop:web: readiness tcp=localhost:1 -> none, memory_limit none -> 1GB"
     ]

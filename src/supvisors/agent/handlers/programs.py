@@ -130,9 +130,8 @@ def scale(context: CommandContext, name: str, count: int, wait: bool) -> Deferre
     if not context.rules.is_managed(group):
         raise CommandRejectedError(
             "FAILED",
-            f"cannot scale {program}: {group} is not in the rules. Hint: add <application name="
-            f'"{group}"><failover>spread</failover></application>, then run '
-            "'supvisors rules apply'",
+            f"cannot scale {program}: {group} is not in the rules. Hint: add 'failover = spread' "
+            "to its section on every host, then run 'supvisors cluster update'",
         )
     if not 0 <= count <= len(names):
         raise CommandRejectedError(

@@ -15,7 +15,13 @@ from supvisors.cli.command_table import top_level
 from supvisors.cli.errors import FAILURE, SUCCESS, concealed
 from supvisors.cli.setup import supervisor_conf
 from supvisors.cli.setup.conf_option import ConfOption
-from supvisors.cli.setup.config_checks import ConfFindings, Finding, Severity, examine
+from supvisors.cli.setup.config_checks import (
+    ConfFindings,
+    Finding,
+    Severity,
+    examine,
+    optional_advice,
+)
 from supvisors.cli.setup.interpreter import Outcome
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.cli.show.console import EventConsole
@@ -83,6 +89,7 @@ def _as_dict(reading: ParsedConf, examination: ConfFindings) -> dict[str, object
         "ok": examination.is_valid,
         "interpreter": str(examination.interpreter),
         "findings": findings_as_json(examination.findings),
+        "advice": list(map(str, optional_advice(reading, settings))),
         "no_failover": [
             {"processes": list(gap.processes), "reason": str(gap.reason)}
             for gap in examination.failover_gaps

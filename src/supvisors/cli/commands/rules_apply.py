@@ -123,7 +123,6 @@ def _preview(body: RulesBody) -> str:
     lines = [f"rules from {body['source']}:", *(body["changes"] or ["no rule changes"])]
     lines += body["moves"]
     lines += (f"warning: {warning}" for warning in body["warnings"])
-    lines.append(f"digest: {body['previous_digest'] or 'none'} -> {body['digest']}")
     return "\n".join(map(printable, lines))
 
 

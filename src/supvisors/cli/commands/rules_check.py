@@ -69,6 +69,6 @@ def check_rules(
             if conf_path is not None
             else "checked without a supervisord.conf"
         )
-        text = f": {file}: digest {digest}, {against} (applications: {names})"
+        text = f": {file}: {against} (applications: {names})"
         console.print(Text.assemble(("OK", "bold green"), text))
     return SUCCESS

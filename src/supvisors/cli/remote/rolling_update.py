@@ -1,7 +1,7 @@
 """Updates hosts in batches, and reverts all of them if the release fails on one.
 
 A batch starts only when all earlier hosts are updated and their programs are healthy. Each
-supervisord judges its own programs and keeps its previous definitions, so a repeated command can
+supervisord checks its own programs and keeps its previous definitions, so a repeated command can
 continue where an interrupted one has ended.
 """
 

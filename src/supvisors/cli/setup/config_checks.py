@@ -112,7 +112,6 @@ def examine(reading: ParsedConf) -> ConfFindings:
         infos += _missing_keys_note(reading) if section.lacks_keys else ()
         settings = section.settings
         infos += [
-            *_unrestricted_cluster_note(reading, settings),
             *_large_cluster_note(reading, settings),
             *_witness_note(reading, settings),
         ]
@@ -298,9 +297,8 @@ def _missing_keys_note(reading: ParsedConf) -> Iterator[ConfigProblem]:
     )
 
 
-def _unrestricted_cluster_note(
-    reading: ParsedConf, settings: Settings | None
-) -> Iterator[ConfigProblem]:
+def optional_advice(reading: ParsedConf, settings: Settings | None) -> Iterator[ConfigProblem]:
+    """Yield the notes about defaults that suit most clusters. Only `check --json` has them."""
     if settings is not None and settings.is_open:
         yield problem_at(
             reading,

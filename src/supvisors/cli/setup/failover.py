@@ -25,7 +25,7 @@ from supvisors.domain.model import (
 from supvisors.plugin.config_hook import SECTION
 from supvisors.rules import ClusterRules
 from supvisors.rules.cluster_rules import ManagedApplication
-from supvisors.rules.diagnostics import file_of
+from supvisors.rules.diagnostics import Diagnostics
 
 _NAMES_SHOWN_MAX: Final = 10
 _RESTARTS: Final = "RESTART_PROCESS or RESTART_APPLICATION"
@@ -170,9 +170,7 @@ class _Application:
         for cause, names in by_cause.items():
             namespecs = tuple(f"{self.name}:{name}" for name in names)
             line = (self._programs[names[0]] or self._managed).line
-            note = ConfigProblem(
-                file_of(line, file), line, "", "", cause.describe(namespecs), cause.fix, ""
-            )
+            note = Diagnostics(file).make_problem(line, "", cause.describe(namespecs), cause.fix)
             yield FailoverGap(namespecs, cause.reason, note)
 
     def _causes(self, name: str) -> Iterator[_Cause]:

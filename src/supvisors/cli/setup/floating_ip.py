@@ -34,9 +34,9 @@ def floating_ip_warnings(reading: ParsedConf, rules: ClusterRules) -> Iterator[C
         section = reading.sections[process]
         if not rules.process(group, name).self_fence:
             problem = f"{process} has no self_fence, so two hosts hold its address in a partition"
-            hint = "Add <self_fence>auto</self_fence> to its application, and apply the rules"
+            hint = "Set self_fence to auto in the rules of its application"
             yield problem_at(reading, section, "command", problem, hint)
         if not rules.application(group).is_colocated or reading.processes.get(group) == (name,):
             problem = f"{process} is not kept with a service, so its address may be on another host"
-            hint = "Put both in one group, and apply the rule <failover>together</failover>"
+            hint = "Put both in one group, and set its failover to together"
             yield problem_at(reading, section, "command", problem, hint)

@@ -181,7 +181,7 @@ class RequirementTracker:
                     "requirement_unknown",
                     f"{name} cannot start or fail over, because it requires {entry}, which no "
                     "known host has",
-                    f"{fix} in <requires>",
+                    f"{fix} in 'requires'",
                     entry,
                     f"process:{name}",
                 )

@@ -15,7 +15,7 @@ from supvisors.domain.schedule import time_text
 #: A last due time that is further in the future than this was recorded with a wrong clock.
 CLOCK_ERROR_MAX_S: Final = 3600
 
-_VERBS: Final = {JobResult.STOPPED: "was stopped", JobResult.INTERRUPTED: "was interrupted"}
+_ENDINGS: Final = {JobResult.STOPPED: "was stopped", JobResult.INTERRUPTED: "was interrupted"}
 
 
 def describe_job(status: JobStatus) -> str:
@@ -29,8 +29,8 @@ def _last_run(status: JobStatus) -> str:
     job = status.record
     if not job.result:
         return "no run has ended yet"
-    verb = _VERBS.get(job.result, job.result.value)
-    return f"its last run {verb} on {job.address} at {time_text(job.ended_s)}"
+    ending = _ENDINGS.get(job.result, job.result.value)
+    return f"its last run {ending} on {job.address} at {time_text(job.ended_s)}"
 
 
 def job_findings(jobs: Iterable[JobStatus], now_s: int) -> Iterator[Finding]:

@@ -309,7 +309,7 @@ class ProcessDiagnosis:
             warning = Notice(
                 "no_allowed_host",
                 f"{name} runs nowhere, because {reason}",
-                f"see 'supvisors why {name}', and correct <addresses> in the rules",
+                f"see 'supvisors why {name}', and correct 'addresses' in the rules",
             )
         elif retried := [each for each in outcomes if each.status.reason in RETRIES]:
             reason = self._views.status(cluster, retried[0]).text
@@ -725,7 +725,7 @@ def _misplaced(cluster: Cluster, outcome: Outcome) -> Iterator[Finding]:
             Notice(
                 "process_misplaced",
                 f"{name} runs on {run.address}, which its rule does not allow",
-                f"run 'supvisors {fix}' to take it off that host, or correct <addresses> in the "
+                f"run 'supvisors {fix}' to take it off that host, or correct 'addresses' in the "
                 "rules",
                 run.address,
                 f"process:{name}",
