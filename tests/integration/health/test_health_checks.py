@@ -101,7 +101,7 @@ def test_tcp_gates_readiness_and_an_http_error_restarts_the_process(shop: Shop) 
     pid = shop.pid("web")
     shop.file("web.go").unlink()
     shop.file("web.up").unlink()
-    shop.wait_restarted("web", pid, "liveness http")
+    shop.wait_restarted("web", pid, "liveness http://")
     shop.wait("web", "WAITING", "connection refused")
     shop.stop("web")
 

@@ -35,7 +35,7 @@ def test_failed_services_leave_a_blocked_supervisord_and_do_not_return(scenario:
             assert status["cluster_health"] == "Degraded"
             assert "the supervisord on gamma does not respond" in str(status["warnings"])
             (slot,) = scenario.supvisors(name).why(CACHE)["slots"]
-            assert "The supervisord on gamma does not respond" in slot["why"]
+            assert "the supervisord on gamma does not respond" in slot["why"]
     finally:
         reader = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
     with open(reader, "rb"):

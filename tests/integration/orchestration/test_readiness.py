@@ -122,9 +122,9 @@ def test_operation_waits_for_readiness_across_agent_restart_and_master_change(
     with held(scenario, operation) as command:
         wait_output(scenario, "status", "RUNNING (waiting)")
         restart_agent_and_change_master(scenario)
-        wait_output(scenario, "status --plans", "waits for its readiness check exec ready")
+        wait_output(scenario, "status --plans", "waits for its check (readiness exec ready")
         if name == "start":
-            wait_output(scenario, "why shop:db", "its readiness check exec ready")
+            wait_output(scenario, "why shop:db", "its check (readiness exec ready")
             wait_output(scenario, "why shop:web", "it waits for shop:db")
         assert_second_process_waits(scenario, operation)
         assert command.poll() is None, command.communicate()
@@ -169,9 +169,10 @@ def test_late_process_fails_its_start_and_blocks_later_programs_until_it_is_read
     assert command.returncode == 1, output
     assert "shop:db" in output
     assert_mentions(output, "readiness", "exec ready", "within 3 s")
+    assert output.splitlines()[-1].count("exec ready") == 1
     restart_agent_and_change_master(scenario)
     wait_output(scenario, "status --failed", "RUNNING (late)")
-    wait_output(scenario, "why shop:db", "readiness check exec ready did not pass")
+    wait_output(scenario, "why shop:db", "but readiness exec ready has not passed")
     assert_second_process_waits(scenario, operation)
     assert scenario.running_on("shop:db") == ["beta"]
 

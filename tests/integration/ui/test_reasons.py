@@ -107,6 +107,6 @@ def test_reason_after_the_loss_of_a_host(tab: Tab, shop: Shop) -> None:
 
     for view in ("overview", "application?name=tool", "application?name=tool&section=processes"):
         tab.go(view)
-        expect(tab.main).to_contain_text("Not moved because it has no failover rule")
+        expect(tab.main).to_contain_text("not moved because it has no failover rule")
         expect(tab.main).not_to_contain_text(TECHNICAL)
     assert "'details': 'running_failure_strategy is CONTINUE" in why(shop, "tool:idle")

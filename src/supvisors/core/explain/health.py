@@ -42,7 +42,7 @@ _FAILED: Final = (HealthLevel.DEGRADED, HealthLevel.DOWN)
 #: The commands that are accepted without a master or a quorum.
 _WITHOUT_MASTER: Final = frozenset({"absent", "unfence", "recover_quorum"})
 #: The words that start a reason and are not the name of a host or process.
-_OPENINGS: Final = frozenset({"it", "its", "no", "the"})
+_OPENINGS: Final = frozenset({"it", "its", "no", "the", "liveness", "readiness"})
 
 
 class Health(NamedTuple):

@@ -331,7 +331,7 @@ class ProcessDiagnosis:
         else:
             return None
         actions, obstacle = remedies.for_outage(cluster, process, outcomes, held)
-        reason += f". It cannot be started now, because {obstacle}" if obstacle else ""
+        reason += f"; it cannot be started now, because {obstacle}" if obstacle else ""
         last = process.newest.name if process.newest is not None else ""
         cause = ProblemCause.PROCESS_FAILED
         return _about(process, cause, "is down", warning, reason, last, actions)._replace(
@@ -450,7 +450,7 @@ class ProcessDiagnosis:
                     texts.see_errors(info, address.name),
                     address.name,
                 )
-                reason = f"it keeps crashing ({ended}). Its log may show why"
+                reason = f"it keeps crashing ({ended})"
                 cause = ProblemCause.CRASH_LOOP
                 yield _about(process, cause, "is in a crash loop", warning, reason, address.name)
 
@@ -474,7 +474,7 @@ class ProcessDiagnosis:
             f"{oldest.name}), or see 'supvisors status --conflicts'",
         )
         reason = (
-            f"its rule allows only one copy. The oldest runs on {oldest.name}, and the newest on "
+            f"its rule allows only one copy, but the oldest runs on {oldest.name}, and the newest on "
             f"{newest.name}, for {age}"
         )
         keep = remedies.for_conflict(cluster, process)
@@ -590,7 +590,7 @@ class ProcessDiagnosis:
             reason = outcome.status.reason
             if reason is Reason.CRASHED and info.state is not ProcessState.STOPPED:
                 policy = texts.failure_policy(process.rule, reason)
-                return f"{reported}. Not restarted {policy}", fix
+                return f"{reported}, and is not restarted {policy}", fix
             is_in_sequence = process.rule.start_sequence > 0
             if (
                 was_removed
@@ -794,7 +794,7 @@ def _failed_checks(
         why = "it did not become ready in time" if is_late else "it fails its health check"
         restart = remedies.for_failed_check(cluster, process, address.name, outcomes)
         cause = ProblemCause.UNHEALTHY
-        yield _about(process, cause, title, warning, why + reason, address.name, restart)
+        yield _about(process, cause, title, warning, health.reason or why, address.name, restart)
 
 
 def _has_crashed(info: ProcessInfo) -> bool:

@@ -44,7 +44,7 @@ from supvisors.domain.runs import (
     Phase,
     ProcessCause,
     Run,
-    hide_url_secrets,
+    check_name,
 )
 
 #: A text names at most this many hosts.
@@ -182,11 +182,9 @@ _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _SILENT: Final = frozenset({Reason.HOST_UNREACHABLE, Reason.START_OVERDUE, Reason.STOP_OVERDUE})
 _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
-_FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
-_MOVES_APPLICATION: Final = (
-    ". It is required, so its application tries each other host once, and again after a pause"
-)
-_RETRIED_IN_PLACE: Final = ". It is not required, so the programs that work stay where they are"
+_FENCED: Final = "self_fence stopped it when {subject} lost contact, and it is not moved {policy}"
+_MOVES_APPLICATION: Final = " (it is required, so its application tries the other hosts in turn)"
+_RETRIED_IN_PLACE: Final = " (it is not required, so its application stays where it is)"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
@@ -245,8 +243,8 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "fix {subject}, then repeat the rolling restart",
     ),
     (State.READY, Reason.REQUIREMENT): (
-        "it keeps running on {host} despite '{cause}', because it could not start again: it "
-        "requires {subject}, which {entry}. It is replaced as soon as that is ready",
+        "it keeps running on {host} despite '{cause}' until it can start again: it requires "
+        "{subject}, which {entry}",
         _MEET,
     ),
     (State.OUTDATED, Reason.REQUIREMENT): (
@@ -262,42 +260,48 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         "it keeps running on {host} until {subject} reports ({cause})",
         _AGENT,
     ),
-    (State.FAILED, Reason.CRASHED): ("it crashed on {subject}. Not restarted {policy}", _RETRY),
-    (State.FAILED, Reason.HOST_LOST): ("its host {subject} was lost. Not moved {policy}", _RECOVER),
+    (State.FAILED, Reason.CRASHED): (
+        "it crashed on {subject}, and is not restarted {policy}",
+        _RETRY,
+    ),
+    (State.FAILED, Reason.HOST_LOST): (
+        "its host {subject} was lost, and it is not moved {policy}",
+        _RECOVER,
+    ),
     (State.FAILED, Reason.STOPPED_UNTRUSTED): (
         "it was stopped on {subject} through an HTTP server that may not control the cluster, so "
         "it starts again when that supervisord does",
         "run 'supvisors start {name}' to start it now, or 'supvisors stop {name}' to keep it down",
     ),
     (State.FAILED, Reason.HOST_SHUT_DOWN): (
-        "the supervisord of {subject} was shut down. Not moved {policy}",
+        "the supervisord of {subject} was shut down, and it is not moved {policy}",
         _RECOVER,
     ),
     (State.FAILED, Reason.BACK_OFF): (
-        "{last_failure}. The cluster keeps trying, and the next attempt is due {next_attempt}",
+        "{last_failure}, and the next attempt is due {next_attempt}",
         _KEEPS_TRYING,
     ),
     (State.FAILED, Reason.RETRYING): (
-        "{last_failure}. The cluster keeps trying, and an attempt is in progress on {subject}",
+        "{last_failure}, and an attempt is in progress on {subject}",
         _KEEPS_TRYING,
     ),
     (State.FAILED, Reason.HOST_UNREACHABLE): (
-        "{subject} does not report. Not started elsewhere because it may still be running there",
+        "it is not started elsewhere, because {subject} does not report and may still run it",
         _AGENT,
     ),
     (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
     (State.FAILED, Reason.NOT_READY): (
-        "it is not ready on {subject}: {missed}. It keeps running and is still checked",
+        "it keeps running on {subject}, but {missed}",
         _ERRORS + ". Fix the program and run 'supvisors restart {name}', or raise 'within' if it "
         "needs more time",
     ),
     (State.FAILED, Reason.RESTART_LIMIT): (
-        "{last_failure}. Given up because its restart_limit is {restart_limit}",
+        "{last_failure}, and is given up because its restart_limit is {restart_limit}",
         _RETRY,
     ),
     (State.FAILED, Reason.START_OVERDUE): (
-        f"{{subject}} has not confirmed its start within {START_TIMEOUT_S:.0f} s. Not started "
-        "elsewhere because it may be running there",
+        f"{{subject}} has not confirmed its start within {START_TIMEOUT_S:.0f} s and may be "
+        "running it, so it is not started elsewhere",
         _AGENT,
     ),
     (State.FAILED, Reason.STOP_OVERDUE): (
@@ -310,7 +314,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         _WHY + "; the application continues once that program has started",
     ),
     (State.BLOCKED, Reason.REQUIREMENT): (
-        "it requires {subject}, which {entry}. It starts as soon as that is ready",
+        "it requires {subject}, which {entry}, and starts as soon as that is ready",
         _MEET,
     ),
     (State.STOPPING, Reason.NONE): ("it is being stopped in stop_sequence order ({cause})", ""),
@@ -321,8 +325,8 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
     ),
     (State.WAITING, Reason.HOST_UNREACHABLE): ("it waits for {subject} to report", _AGENT),
     (State.WAITING, Reason.FENCING): (
-        "{subject} does not report. Not started elsewhere before it has certainly stopped there, "
-        "because self_fence is {self_fence} s{countdown}",
+        "{subject} does not report, so it waits until its self_fence of {self_fence} s has "
+        "certainly stopped it there{countdown}",
         _AGENT,
     ),
     (State.WAITING, Reason.UPDATE_IN_PROGRESS): ("it waits for an update on {subject}", ""),
@@ -428,7 +432,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     elif status.reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
         text = "its application is on {subject}, which does not define this program"
     elif status.reason in RETRIES and slot.update:
-        text += ". It stays on this host, because its update is unfinished"
+        text += " (it stays on this host, because its update is unfinished)"
     elif status.reason in RETRIES and slot.home:
         text += _MOVES_APPLICATION if slot.rule.required else _RETRIED_IN_PLACE
     run = next((each for each in slot.live_runs if each.self_fence_s), None)
@@ -462,7 +466,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     text = text.removesuffix(" ()") + _caveat(cluster, outcome)
     text += _health_restarts(outcome) + _outdated_self_fence(slot) + _stall(cluster, slot)
     link = _broken_link_of(cluster, outcome)
-    return f"{text}. Note that {link}" if link else text
+    return f"{text}; {link}" if link else text
 
 
 def last_failure(outcome: Outcome) -> str:
@@ -489,14 +493,16 @@ def last_error(slot: Slot) -> str:
 def readiness_check(rule: ProcessRule) -> str:
     """Return a phrase that names the readiness check of a program."""
     check = rule.readiness
-    named = f" {check.kind} {check.target}".rstrip() if check is not None else ""
-    return f"its readiness check{hide_url_secrets(named)}"
+    named = f" {check_name(check.kind, check.target)}" if check is not None else ""
+    return f"its readiness check{named}"
 
 
 def missed_readiness(rule: ProcessRule, run: Run | None) -> str:
     """Return a phrase for a readiness check that did not pass in time, with its last failure."""
+    if run is not None and run.health_reason:  # which names the check
+        return run.health_reason
     limit = f"within {rule.readiness.within_s} s" if rule.readiness is not None else "in time"
-    return f"{readiness_check(rule)} did not pass {limit}{_last_failure(run)}"
+    return f"{readiness_check(rule)} did not pass {limit}"
 
 
 def awaited_check(slot: Slot) -> str:
@@ -504,7 +510,8 @@ def awaited_check(slot: Slot) -> str:
     run = slot.run
     if run is None or slot.rule.readiness is None or slot.rule.wait_exit:
         return ""
-    return readiness_check(slot.rule) + _last_failure(slot.reported(run))
+    failure = _last_failure(slot.reported(run))
+    return f"its check{failure}" if failure else readiness_check(slot.rule)
 
 
 def _last_failure(run: Run | None) -> str:
@@ -534,34 +541,34 @@ def _broken_link_of(cluster: Cluster, outcome: Outcome) -> str:
 
 def _stall(cluster: Cluster, slot: Slot) -> str:
     hosts = sorted({run.address for run in slot.live_runs if cluster.host(run.address).is_stalled})
-    return "".join(f". The supervisord on {host} does not respond" for host in hosts)
+    return "".join(f"; the supervisord on {host} does not respond" for host in hosts)
 
 
 def _caveat(cluster: Cluster, outcome: Outcome) -> str:
-    """Return extra sentences if a program that has started has a problem, or ''."""
+    """Return a clause if a program that has started has a problem, or ''."""
     if duplicates := _duplicates(outcome):
         strategy = cluster.conciliation_strategy
-        text = f". It also runs on {', '.join(duplicates)}, although its rule allows only one copy"
+        text = f", and also runs on {', '.join(duplicates)}, although its rule allows only one copy"
         if strategy is ConciliationStrategy.USER:
-            text += ". No copy is stopped because conciliation_strategy is USER"
+            text += "; no copy is stopped because conciliation_strategy is USER"
         elif strategy is None:
-            text += ". No copy is stopped because conciliation_strategy is not set"
+            text += "; no copy is stopped because conciliation_strategy is not set"
         return text
     is_running = outcome.status.state is State.READY and outcome.slot.live_runs
     if is_running and cluster.host(_host(outcome)).state is HostState.UNREACHABLE:
-        return ". That host does not report, so this is the last known state"
+        return ", but that host does not report, so this is the last known state"
     if run := _unready_run(outcome):
-        return f". It is now {run.health.name}{_last_failure(run)}"
-    return f". It {shared}" if (shared := shared_machine(cluster, outcome.slot)) else ""
+        return f", but is now {run.health.name}{_last_failure(run)}"
+    return f", but {shared}" if (shared := shared_machine(cluster, outcome.slot)) else ""
 
 
 def _health_restarts(outcome: Outcome) -> str:
-    """Return a sentence if health checks have restarted a started program on its host, or ''."""
+    """Return a clause if health checks have restarted a started program on its host, or ''."""
     run = _started_run(outcome)
     if run is None or not run.health_restarts:
         return ""
     times = "once" if run.health_restarts == 1 else f"{run.health_restarts} times"
-    return f". Its health checks have restarted it {times} on {_host(outcome)}"
+    return f", and was restarted {times} there for being unhealthy"
 
 
 def shared_machine(cluster: Cluster, slot: Slot) -> str:
@@ -599,7 +606,7 @@ def _outdated_self_fence(slot: Slot) -> str:
     if run is None or not run.is_active or run.self_fence_s == slot.rule.self_fence:
         return ""
     return (
-        f". Until it is restarted, its self_fence is {run.self_fence_s} and not "
+        f"; until it is restarted, its self_fence is {run.self_fence_s} and not "
         f"{slot.rule.self_fence} as in the rules"
     )
 

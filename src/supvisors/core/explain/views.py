@@ -441,7 +441,7 @@ class Views:
             state = "disabled"
         elif process.present:
             state = "down on some hosts"
-        return f"{state}. Not started because that program is required"
+        return f"required and {state}"
 
 
 def _may_be_misplaced(slot: Slot) -> bool:

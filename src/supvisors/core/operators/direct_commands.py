@@ -151,10 +151,7 @@ class DirectCommands:
         info = self._processes.info_at(part.namespec, part.address.name)
         hint = f". Hint: {texts.see_errors(info, part.address.name)}" if info is not None else ""
         if run.health in FAILED_HEALTH:
-            return (
-                f"{part.namespec} is not ready: {texts.missed_readiness(rule, run)}. It keeps "
-                f"running{hint}"
-            )
+            return f"{part.namespec} keeps running, but {texts.missed_readiness(rule, run)}{hint}"
         if run.is_alive:
             return None
         if run.awaits_readiness:

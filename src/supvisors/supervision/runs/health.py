@@ -14,7 +14,7 @@ from supvisors.domain.runs import (
     Instruction,
     Phase,
     Run,
-    hide_url_secrets,
+    check_name,
 )
 from supvisors.supervision.runs.conditions import StartConditions
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, Program, ProgramTable
@@ -118,8 +118,8 @@ class HealthTracker:
         self.refresh(program)
 
     def _set_not_passed(self, program: Program, health: HealthState) -> None:
-        check = hide_url_secrets(self._conditions.instruction(program.namespec).readiness)
-        reason = f"readiness {check} has not passed"
+        kind, _, target = self._conditions.instruction(program.namespec).readiness.partition(" ")
+        reason = f"readiness {check_name(kind, target)} has not passed"
         self._programs.set_health(program, health, reason[:ERROR_LENGTH_MAX])
 
     # --- restarts --------------------------------------------------------------------------

@@ -94,7 +94,7 @@ def test_lost_host_lists_the_processes_that_stayed_down_first_with_the_reason() 
     assert (problem["id"], problem["subject"]) == ("host_down:gamma", "host:gamma")
     web, db = problem["processes"]
     assert (web["namespec"], web["has_moved"]) == (WEB, False)
-    assert web["reason"].endswith("Not moved because it has no failover rule")
+    assert web["reason"].endswith("not moved because it has no failover rule")
     assert (db["namespec"], db["has_moved"], db["address"]) == (DB, True, "beta")
 
 

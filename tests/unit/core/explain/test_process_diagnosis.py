@@ -30,7 +30,7 @@ def test_warns_about_a_crashed_program_until_it_runs_again() -> None:
         "process_down",
         "EXITED for 0 s",
         "on alpha",
-        "Not restarted",
+        "not restarted",
         "CONTINUE (the default)",
         "'supvisors start shop:web'",
     )
@@ -77,7 +77,7 @@ def test_warns_about_a_program_that_was_lost_with_its_host() -> None:
         cluster.core.view(),
         "process_down",
         "beta was lost",
-        "Not moved",
+        "not moved",
         "CONTINUE (the default)",
         "beta back",
     )

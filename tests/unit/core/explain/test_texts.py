@@ -38,6 +38,10 @@ def test_every_state_and_reason_has_an_explanation_text() -> None:
     assert {reason for _, reason in texts.TEXTS} == set(Reason)
 
 
+def test_every_explanation_is_one_sentence() -> None:
+    assert [text for text, _ in texts.TEXTS.values() if ". " in text] == []
+
+
 def test_every_status_in_the_golden_cases_is_explained() -> None:
     paths = sorted(CASES.glob("*.txt"))
     assert paths
@@ -48,7 +52,9 @@ def test_every_status_in_the_golden_cases_is_explained() -> None:
             results, following = step(dump)
             for outcome in (each for result in results for each in result.outcomes):
                 assert (outcome.status.state, outcome.status.reason) in texts.TEXTS, path.name
-                assert texts.explain(dump.cluster, outcome), path.name
+                reason = texts.explain(dump.cluster, outcome)
+                assert reason, path.name
+                assert ". " not in reason, "a reason is one sentence"
                 hint = texts.hint(dump.cluster, outcome)
                 assert hint or outcome.status.state not in STUCK, path.name
             if following == dump:
@@ -115,7 +121,7 @@ def test_explanation_of_a_lost_program_names_its_failure_strategy(
     status = Status(State.FAILED, Reason.HOST_LOST, "beta")
     outcome = Outcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
     assert texts.explain(Cluster({}), outcome) == (
-        f"its host beta was lost. Not moved because {because}"
+        f"its host beta was lost, and it is not moved because {because}"
     )
     assert texts.status_details(outcome, None) == f"running_failure_strategy is {words}"
 

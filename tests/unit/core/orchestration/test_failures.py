@@ -107,7 +107,7 @@ def test_restart_limit_ends_the_restarts(limit: int) -> None:
         tries += len(cluster.run_for(20))
     assert tries == limit
     assert cluster.status("shop:web").state is S.FATAL
-    assert f"Given up because its restart_limit is {limit}" in cluster.why("shop:web").decided
+    assert f"given up because its restart_limit is {limit}" in cluster.why("shop:web").decided
 
 
 @pytest.mark.parametrize("strategy", [F.RESTART_PROCESS, F.RESTART_APPLICATION])

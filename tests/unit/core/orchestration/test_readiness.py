@@ -77,7 +77,7 @@ def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> 
     checked(cluster, "shop:db", "alpha", CheckOutcome.FAILED)
     why = cluster.nodes["beta"].core.why("shop:db")
     assert why is not None
-    assert "It is now UNHEALTHY (connection refused)" in why.slots[0].text
+    assert "is now UNHEALTHY (connection refused)" in why.slots[0].text
     assert "left running" in why.slots[0].hint
 
 
@@ -178,4 +178,4 @@ def test_warning_blames_the_start_strategy_if_a_service_crashes_before_it_is_rea
         cluster.report_states("shop:db", "alpha", S.EXITED, expected=False)
         cluster.seconds(3)
     (warning,) = (each for each in cluster.view("alpha").warnings if each.startswith("shop:db"))
-    assert "Not restarted because it never became ready" in warning
+    assert "not restarted because it never became ready" in warning

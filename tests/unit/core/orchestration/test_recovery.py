@@ -131,7 +131,7 @@ def test_waiting_start_fails_after_one_pass_and_says_that_the_cluster_keeps_tryi
     response = cluster.response(request)
     assert response is not None
     assert response.fault
-    assert "The cluster keeps trying" in response.text
+    assert "attempt is" in response.text
 
 
 def test_stop_during_a_back_off_holds() -> None:
