@@ -2,7 +2,10 @@ groups:
   - name: supvisors
     rules:
       - alert: SupvisorsAgentDown
-        expr: up{job="supvisors"} == 0 or supvisors_agent_up == 0
+        # A host that is off on purpose is recognised by the name that it last reported.
+        expr: >
+          (up{job="supvisors"} == 0 or supvisors_agent_up == 0) unless on (instance)
+          (last_over_time(supvisors_info[7d]) and on (address) min by (address) (supvisors_address_off) == 1)
         for: 1m
         annotations:
           summary: "The Supvisors HTTP server or agent on {{ $labels.instance }} is not responding"
@@ -12,7 +15,9 @@ groups:
         annotations:
           summary: "The cluster has {{ $value }} masters instead of 1: quorum is lost or the network is partitioned"
       - alert: SupvisorsHostLost
-        expr: max by (address) (supvisors_address_state{state=~"SILENT|ISOLATED"}) == 1
+        expr: >
+          max by (address) (supvisors_address_state{state=~"SILENT|ISOLATED"}) == 1
+          unless min by (address) (supvisors_address_off) == 1
         for: 1m
         annotations:
           summary: "Host {{ $labels.address }} is unreachable or fenced"

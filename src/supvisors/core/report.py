@@ -336,12 +336,15 @@ class SelfReport:
         is_member = self._directors.is_member
         views = self._orchestrator.views
         requirements = self._orchestrator.control_loop.requirements
-        hosts = list(diagnose(self._coordinator, self._local, digests=self.digests, now=now))
+        intents = views.intents(is_brief=is_brief)
+        drained = {each.name for each in intents if each.wanted == "drained"}
+        hosts = list(
+            diagnose(self._coordinator, self._local, digests=self.digests, drained=drained, now=now)
+        )
         hosts += map(Finding, self._coordinator.store.warnings)
         hosts += views.diagnosis.dead_supervisords(self._absences.is_absent)
         down = {each.host for each in hosts if each.impact is HealthLevel.DEGRADED}
         hosts += stalled_supervisords(self._addresses)
-        intents = views.intents(is_brief=is_brief)
         findings = (*hosts, *(() if is_member else views.diagnosis.findings(intents, down)))
         jobs = views.jobs()
         findings += (*job_findings(jobs, self._clock.wall_ns // NS_PER_S),)

@@ -46,3 +46,16 @@ def test_every_sample_alert_is_tested() -> None:
 def test_each_alert_fires_for_its_fault_and_not_for_a_failover(tmp_path: Path, name: str) -> None:
     expected = {FIRED % "alertname": [f'{{alertname="{name}"}}']}
     check_queries(tmp_path, HEALTHY | FAULTS[name], expected)
+
+
+@pytest.mark.needs("prometheus")
+@pytest.mark.parametrize("is_off", [0, 1])
+def test_silent_host_fires_alerts_unless_it_is_off_on_purpose(tmp_path: Path, is_off: int) -> None:
+    series = {
+        SILENT: "0 1x11",
+        'up{job="supvisors",instance="b"}': "1 0x11",
+        'supvisors_info{address="beta",instance="b"}': "1 stale",
+        'supvisors_address_off{address="beta",instance="a"}': f"0 {is_off}x11",
+    }
+    fired = ['{alertname="SupvisorsAgentDown"}', '{alertname="SupvisorsHostLost"}']
+    check_queries(tmp_path, HEALTHY | series, {FIRED % "alertname": [] if is_off else fired})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import astuple, replace
 from math import isfinite
 from typing import Final
@@ -39,12 +39,18 @@ def format_duration(seconds: float) -> str:
 
 
 def diagnose(
-    coordinator: Coordinator, local: Address, *, digests: Digests, now: float
+    coordinator: Coordinator,
+    local: Address,
+    *,
+    digests: Digests,
+    drained: Container[str],
+    now: float,
 ) -> Iterator[Finding]:
     """Yield the findings about the master and other hosts, the most serious first.
 
     Args:
         digests: this agent's digests.
+        drained: the drained hosts. Their shutdown is expected, as long as a quorum remains.
         now: the time of the last input, in seconds.
     """
     yield from map(Finding, coordinator.own_name.warnings())
@@ -69,7 +75,7 @@ def diagnose(
         title = "The cluster has no quorum"
         yield Finding(None, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
     if not coordinator.membership.is_nats_down:  # otherwise the bus reports the cause
-        yield from _about_peers(coordinator, digests, now)
+        yield from _about_peers(coordinator, digests, drained, now)
 
 
 def stalled_supervisords(hosts: Iterable[Address]) -> Iterator[Finding]:
@@ -96,7 +102,9 @@ def _no_master(coordinator: Coordinator) -> Finding:
     return Finding(warning, ProblemCause.NO_MASTER, "", title, reason, HealthLevel.DOWN)
 
 
-def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iterator[Finding]:
+def _about_peers(
+    coordinator: Coordinator, digests: Digests, drained: Container[str], now: float
+) -> Iterator[Finding]:
     membership = coordinator.membership
     absences = coordinator.absences
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
@@ -109,7 +117,8 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
         elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
             yield _about_agent(agents[peer.name], peer.liveness.received_s, now)
         elif not peer.is_orphaned:  # reported with the processes
-            found = _about_missing(peer, membership, absences, now)
+            may_leave = peer.name in drained and not coordinator.lacks_quorum
+            found = _about_missing(peer, membership, absences, now, may_leave=may_leave)
             yield from map(_abandoned, found) if peer.liveness.is_abandoned else found
         yield from map(Finding, _reported_by(peer))
     for name, why_not in coordinator.enrolment.rejected.items():
@@ -301,9 +310,9 @@ def _about_running(
 
 
 def _about_missing(
-    peer: Address, membership: Membership, absences: Absences, now: float
+    peer: Address, membership: Membership, absences: Absences, now: float, *, may_leave: bool
 ) -> Iterator[Finding]:
-    """Yield a finding on why a host is not RUNNING, unless it is marked as switched off."""
+    """Yield a finding on why a host is not RUNNING, unless it is switched off on purpose."""
     name = peer.name
     silence = f"no heartbeat for {format_duration(now - peer.liveness.received_s)}"
     if peer.liveness.received_s == NEVER:
@@ -334,7 +343,7 @@ def _about_missing(
             yield Finding(
                 warning, cause, f"host:{name}", title, str(warning), HealthLevel.PROGRESSING
             )
-        case _ if absences.has_left(name):
+        case _ if absences.has_left(name) and not may_leave:
             warning = Notice(
                 "host_shut_down",
                 f"{name} is {peer.state.name}: its supervisord was shut down",

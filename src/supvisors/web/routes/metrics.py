@@ -58,6 +58,10 @@ METRICS: Final = {
         "address state",
         "1 for the current state of each host, 0 for the other states.",
     ),
+    "address_off": (
+        "address",
+        "1 if a host is off on purpose: shut down after a drain, or marked as absent.",
+    ),
     "address_loading_ratio": (
         "address",
         "Sum of expected_loading of the processes on each host, where 1 is 100%.",
@@ -170,7 +174,10 @@ def cluster_samples(cluster: Cluster, summary: ClusterSummary) -> Iterator[Sampl
         yield "job_last_timestamp_seconds", job["ended_ms"] / 1000, job["namespec"]
     if cluster.supvisors is not None:
         yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
+    warned = {each["subject"] for each in summary.warning_details}
+    off = {name for name in summary.absent if f"host:{name}" not in warned}
     for name, address in cluster.addresses.items():
+        yield "address_off", name in off, name
         yield from (("address_state", s is address.state, name, s.name) for s in AddressState)
         yield "address_loading_ratio", address.loading / 100, name
         if address.local_time_ms:
