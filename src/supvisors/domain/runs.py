@@ -18,7 +18,7 @@ from supvisors.domain.immutable import immutable
 _URL: Final = re.compile(r"(?i)(https?://)(?:[^/?#\s]*@)?([^/?#\s]*)(\S\S+)?")
 
 
-def check_name(kind: str, target: str) -> str:
+def describe_check(kind: str, target: str) -> str:
     """Return the name of a health check for messages. A URL already shows the kind of its check."""
     return hide_url_secrets(target if kind == "http" else f"{kind} {target}".rstrip())
 

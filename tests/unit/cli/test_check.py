@@ -277,10 +277,14 @@ def test_notes_that_two_hosts_need_a_witness(
     assert [str(each.severity) for each in notes] == ["info"] * is_noted
 
 
-def test_notes_that_any_host_can_control_programs_without_directors(tmp_path: Path) -> None:
+def test_only_json_notes_that_any_host_can_control_programs_without_directors(
+    tmp_path: Path,
+) -> None:
     for more, count in (("", 1), ("directors = alpha\n", 0)):
         text = f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\n{more}"
-        notes = [line for severity, line in findings(write(tmp_path, text)) if severity == "info"]
+        conf = write(tmp_path, text)
+        assert "programs on every host" not in run("check", conf).stdout
+        notes = json.loads(run("check", conf, "--json").stdout)["advice"]
         assert len([line for line in notes if "programs on every host" in line]) == count
 
 

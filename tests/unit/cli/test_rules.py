@@ -153,4 +153,4 @@ def test_apply_prints_each_change_on_its_own_line(
     stub = Stub(apply_rules={**body, "changes": ["one", "two\nlines"], "warnings": []})
     with serving(stub, tmp_path) as conf:
         apply_rules(dry_run=True, conf=conf)
-    assert capsys.readouterr().out.splitlines()[1:4] == ["one", "two␊lines", "three"]
+    assert capsys.readouterr().out.splitlines()[1:] == ["one", "two␊lines", "three"]

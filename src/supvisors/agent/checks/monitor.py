@@ -45,7 +45,7 @@ from supvisors.daemon.log import Log
 from supvisors.daemon.tasks import in_thread, start_task
 from supvisors.domain.model import START_ALLOWANCE_S, Check, CheckKind, ProcessRule
 from supvisors.domain.notice import Notice
-from supvisors.domain.runs import CheckOutcome, HealthState, Run, check_name
+from supvisors.domain.runs import CheckOutcome, HealthState, Run, describe_check
 from supvisors.files.root_commands import ROOT_HINT, why_not_as_root
 from supvisors.supervision.fence_guard import now_s
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX
@@ -569,7 +569,7 @@ class Monitor:
 
     def _reason(self, element: str, check: Check, result: str, hint: str = "") -> str:
         """Return a text for `health_reason`. A long one loses part of its target, or its hint."""
-        subject = f"{element} {check_name(check.kind, self._target(check))}"
+        subject = f"{element} {describe_check(check.kind, self._target(check))}"
         reason = f"{subject} {result}" + (f". Hint: {hint}" if hint else "")
         if len(reason) > ERROR_LENGTH_MAX:
             reason = f"{subject[: ERROR_LENGTH_MAX // 2]} {result}"

@@ -474,8 +474,8 @@ class ProcessDiagnosis:
             f"{oldest.name}), or see 'supvisors status --conflicts'",
         )
         reason = (
-            f"its rule allows only one copy, but the oldest runs on {oldest.name}, and the newest on "
-            f"{newest.name}, for {age}"
+            f"its rule allows only one copy, but the oldest runs on {oldest.name}, and the "
+            f"newest on {newest.name}, for {age}"
         )
         keep = remedies.for_conflict(cluster, process)
         return _about(process, ProblemCause.CONFLICT, f"runs on {where}", warning, reason, "", keep)

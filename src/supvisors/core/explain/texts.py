@@ -44,7 +44,7 @@ from supvisors.domain.runs import (
     Phase,
     ProcessCause,
     Run,
-    check_name,
+    describe_check,
 )
 
 #: A text names at most this many hosts.
@@ -493,7 +493,7 @@ def last_error(slot: Slot) -> str:
 def readiness_check(rule: ProcessRule) -> str:
     """Return a phrase that names the readiness check of a program."""
     check = rule.readiness
-    named = f" {check_name(check.kind, check.target)}" if check is not None else ""
+    named = f" {describe_check(check.kind, check.target)}" if check is not None else ""
     return f"its readiness check{named}"
 
 

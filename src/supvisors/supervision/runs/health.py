@@ -14,7 +14,7 @@ from supvisors.domain.runs import (
     Instruction,
     Phase,
     Run,
-    check_name,
+    describe_check,
 )
 from supvisors.supervision.runs.conditions import StartConditions
 from supvisors.supervision.runs.programs import ERROR_LENGTH_MAX, Program, ProgramTable
@@ -119,7 +119,7 @@ class HealthTracker:
 
     def _set_not_passed(self, program: Program, health: HealthState) -> None:
         kind, _, target = self._conditions.instruction(program.namespec).readiness.partition(" ")
-        reason = f"readiness {check_name(kind, target)} has not passed"
+        reason = f"readiness {describe_check(kind, target)} has not passed"
         self._programs.set_health(program, health, reason[:ERROR_LENGTH_MAX])
 
     # --- restarts --------------------------------------------------------------------------
