@@ -28,7 +28,7 @@ def source(page: Path) -> str:
         "results": _table(
             ("Struct", "Keys", "Description"), (_result(bodies[name]) for name in sorted(bodies))
         ),
-        "routes": _table(("Route", "Role", "Command", "Parameters"), map(_route, ROUTED.values())),
+        "routes": _table(("Route", "Role", "Command"), map(_route, ROUTED.values())),
         "other routes": _table(
             ("Route", "Role", "Purpose"),
             ((f"`{r.method} {r.path}`", r.role or "none", r.summary) for r in OTHER_ROUTES),
@@ -48,8 +48,7 @@ def _methods(specs: Iterable[CommandSpec]) -> str:
 
 
 def _route(spec: CommandSpec) -> Sequence[str]:
-    names = ", ".join(f"`{each.name}`" for each in spec.parameters if not spec.is_in_path(each))
-    return f"`{spec.method} {spec.path}`", spec.role, f"`{spec.name}`", names
+    return f"`{spec.method} {spec.path}`", spec.role, f"`{spec.name}`"
 
 
 def _result(body: type) -> Sequence[str]:

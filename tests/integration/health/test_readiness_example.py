@@ -109,7 +109,8 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
     os.mkfifo(tmp_path / "dump.rdb")
     rules = (EXAMPLE / "shop.xml").read_text().replace(":80/", f":{web_port}/")
     options = f"inactivity_ticks = 3\nsynchro_timeout = {TIMEOUT_S:.0f}"
-    with managed(tmp_path, rules, options, (EXAMPLE / "shop.conf").read_text()) as hosts:
+    programs = (EXAMPLE / "shop.conf").read_text().replace("/var/log/supervisor", "%(here)s")
+    with managed(tmp_path, rules, options, programs) as hosts:
         for host in hosts.by_name.values():
             host.environment["PATH"] = f"{tmp_path / 'bin'}:{os.environ['PATH']}"
             host.launch()

@@ -56,14 +56,13 @@ def run_shell(host: Host, page: str) -> str:
 def test_every_code_block_is_tested_and_every_name_is_documented() -> None:
     assert {page: {m[1] for m in BLOCK.finditer(text)} for page, text in TEXTS.items()} == {
         "http-server.md": {"sh", "ini", "nginx", "caddyfile"},
-        "http-api.md": {"sh", "text", "python", "js"},
+        "http-api.md": {"sh", "text"},
         "prometheus.md": {"sh", "yaml"},
         "hooks.md": {"sh", "ini"},
     }
-    for language, name in (("python", "reader.py"), ("js", "reader.mjs")):  # see test_readers.py
-        (shown,) = blocks("http-api.md", language)
-        assert shown == (EXAMPLES / name).read_text()
-        assert shown.count("\n") <= 20
+    for name in ("reader.py", "reader.mjs"):  # see test_readers.py
+        assert f"(../examples/http/{name})" in TEXTS["http-api.md"]
+        assert (EXAMPLES / name).read_text().count("\n") <= 20
     names = {
         "hooks.md": [f"${name}" for name in HOOK_VARIABLES],
         "prometheus.md": [f"supvisors_{name}" for name in METRICS],
