@@ -200,10 +200,14 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class JobStatus:
-    """A scheduled job. `next_s` is its next due time in POSIX seconds, or 0 if it is suspended."""
+    """A scheduled job. `next_s` is its next due time in POSIX seconds, or 0 if it is suspended.
+
+    `error` is the host's explanation if the latest run has failed.
+    """
 
     record: JobRecord
     next_s: int
+    error: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -100,3 +100,13 @@ schedule = 0 0 29 2 *
     samples = list(cluster_samples(Cluster(), ClusterSummary(jobs=tuple(jobs))))
     assert ("job_next_timestamp_seconds", jobs[0]["next_ms"] / 1000, "cron:report0") in samples
     assert b'supvisors_job_failed{process="cron:report0"} 0.0' in exposition(samples)
+
+
+def test_failure_of_a_job_names_its_missing_executable(tmp_path: Path) -> None:
+    program = "[program:job]\ncommand = /no/such\nfailover = spread\nschedule = 0 0 29 2 *\n"
+    with managed(tmp_path, "<root/>", QUICK, program) as hosts:
+        hosts.start()
+        wait_for(lambda: any(job["next_ms"] for job in hosts.status("alpha")["jobs"]), hosts.logs)
+        assert "/no/such" in run("start", "job:job", "-c", hosts.by_name["alpha"].conf).stderr
+        (warning,) = wait_for(lambda: hosts.warnings_with("alpha", "job_failed"), hosts.logs)
+        assert "/no/such" in warning

@@ -30,7 +30,8 @@ def _last_run(status: JobStatus) -> str:
     if not job.result:
         return "no run has ended yet"
     ending = _ENDINGS.get(job.result, job.result.value)
-    return f"its last run {ending} on {job.address} at {time_text(job.ended_s)}"
+    error = f" ({status.error})" if status.error else ""
+    return f"its last run {ending} on {job.address} at {time_text(job.ended_s)}{error}"
 
 
 def job_findings(jobs: Iterable[JobStatus], now_s: int) -> Iterator[Finding]:

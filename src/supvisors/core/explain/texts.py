@@ -187,6 +187,7 @@ _MOVES_APPLICATION: Final = " (it is required, so its application tries the othe
 _RETRIED_IN_PLACE: Final = " (it is not required, so its application stays where it is)"
 _EXCLUDED: Final = "its rule does not allow it on {subject}"
 _ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
+_NOT_STARTED: Final = "it does not start on {host}{error}"
 _KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
 _MEET: Final = rejections.meet_requirement("{subject}")
 _NOT_LOCAL: Final = "give the command on another host, or choose another strategy"
@@ -426,7 +427,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     if status.reason is Reason.HOST_LOST and slot.run and slot.run.phase is Phase.FENCED:
         text = _FENCED
     elif status.reason is Reason.NOT_REQUESTED and slot.run is not None:
-        text = _ENDED
+        text = _NOT_STARTED if slot.run.phase is Phase.START_FAILED else _ENDED
     elif _is_excluded(cluster, outcome):
         text = _EXCLUDED
     elif status.reason is Reason.PROGRAM_REMOVED and slot.is_omitted:
@@ -455,6 +456,7 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         restart_limit=slot.rule.restart_limit,
         not_automatic=_why_not_automatic(slot.rule),
         no_host=unplaced,
+        error=_start_error(slot, _host(outcome)),
         failures=_start_errors(slot, failed_hosts[:HOSTS_MAX]),
         self_fence=run.self_fence_s if run is not None else 0,
         countdown=f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else "",

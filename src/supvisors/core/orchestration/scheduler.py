@@ -63,7 +63,8 @@ class Scheduler:
             job = self._slots.record(application_of(slot.namespec)).job(slot.namespec)
             is_active = job.due_s and not self._is_suspended(slot)
             next_s = next_due_s(slot.rule.schedule, slot.rule.timezone, job.due_s)
-            found.append(JobStatus(job, next_s if is_active else 0))
+            run = slot.reported(slot.run) if slot.run and job.result is JobResult.FAILED else None
+            found.append(JobStatus(job, next_s if is_active else 0, run.error if run else ""))
         return tuple(found)
 
     def advance(self) -> None:
