@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from supvisors.agent.handlers.rules_update import apply_rules
+from supvisors.agent.handlers import CommandRejectedError
+from supvisors.agent.handlers.rules_update import apply_rules, update_rules
 from supvisors.agent.rules_source import RulesSource
 from supvisors.core.protocol.records import NO_STORED_RULES
 from supvisors.core.view import Intent
 from supvisors.domain.model import ExtraArgs
+from supvisors.domain.sections import Section
 from supvisors.rules import parse_rules
 from tests.support.agent.contexts import VIEW, context_for
 from tests.support.settings import parse
@@ -69,3 +72,17 @@ def test_the_preview_warns_about_a_program_rule_that_matches_no_process() -> Non
     body: Any = apply_rules(context, text, "new.xml", True)
     (warning,) = (each for each in body["warnings"] if "on any host" in each)
     assert 'use pattern="^web" instead of name' in warning
+
+
+@pytest.mark.parametrize(
+    ("is_current", "fault"), [(False, "FAILED"), (True, "INCORRECT_PARAMETERS")]
+)
+def test_different_rules_are_no_configuration_error_while_a_host_joins(
+    is_current: bool, fault: str
+) -> None:
+    view = replace(VIEW, rules=(("rack1", "a"), ("rack2", "b")), is_current=is_current)
+    context = replace(context_for(view), rules_checker=source_with_file(""))
+    section = Section("group:shop", "shop.conf", 1, {"failover": ("together", 2)})
+    with pytest.raises(CommandRejectedError) as raised:
+        update_rules(context, "adopt", json.dumps({"rack1": json.dumps({"shop": [section]})}))
+    assert raised.value.fault == fault

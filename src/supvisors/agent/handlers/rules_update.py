@@ -67,6 +67,9 @@ def update_rules(context: CommandContext, step: str, text: str) -> RulesBody | D
             source="", digest="", previous_digest="", changes=[], moves=[], warnings=[], hosts={}
         )
     if not checked.replaces and len({digest for _, digest in context.view.rules}) > 1:
+        if not context.view.is_current:  # the other hosts may be using stored rules
+            problem = "this host has not received the rules from a master yet. Hint: try again"
+            raise CommandRejectedError("FAILED", problem)
         raise CommandRejectedError(
             "INCORRECT_PARAMETERS",
             "the rules were not changed, because the hosts use different rules files, of which the "
