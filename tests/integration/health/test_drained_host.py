@@ -52,5 +52,25 @@ def test_drained_host_that_dies_degrades_the_cluster(tmp_path: Path) -> None:
         wait_copies(hosts, "shop:web", ["far"])
         hosts.by_name["director"].rpc().supvisors.drain("far")
         hosts.kill_host("far")
-        wait_for(lambda: hosts.warnings_with("director", "host_silent"), hosts.logs)
-        assert hosts.status("director")["cluster_health"] == "Degraded"
+        hosts.wait_address("far", "SILENT")
+        status = hosts.status("director")
+        assert status["cluster_health"] == "Degraded"
+        assert "host:far" in [each["subject"] for each in status["warning_details"]]
+
+
+@pytest.mark.parametrize("drained", ["alpha", "delta"], ids=["director", "member"])
+def test_no_host_of_a_star_warns_about_a_drained_host_that_shuts_down(
+    tmp_path: Path, drained: str
+) -> None:
+    options = f"{QUICK}\ncluster = star\ndirectors = alpha, beta, gamma"
+    names = ("alpha", "beta", "gamma", "delta")
+    with managed(tmp_path, "<root/>", options, PROGRAMS, names=names) as hosts:
+        hosts.start()
+        hosts.by_name["beta"].rpc().supvisors.drain(drained)
+        hosts.by_name[drained].rpc().supervisor.shutdown()
+        hosts.wait_address(drained, "SILENT")
+
+        def warnings() -> list[list[str]]:
+            return [hosts.status(name)["warnings"] for name in hosts.others(drained)]
+
+        wait_for(lambda: not any(warnings()), lambda: str(warnings()))

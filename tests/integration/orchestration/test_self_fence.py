@@ -189,7 +189,7 @@ def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_progr
     scenario.assert_never(lambda: scenario.starts(DB) > 2, "the permit is still renewed", longer_s)
     host = scenario.wait_running(DB)
     scenario.hosts.kill_host(host)
-    wait_explained(f"it has certainly stopped there, because self_fence is {SELF_FENCE_S} s (")
+    wait_explained(f"its self_fence of {SELF_FENCE_S} s has certainly stopped it there (")
     wait_replaced(scenario, host)
 
 

@@ -165,5 +165,5 @@ def test_stopping_the_http_servers_of_all_hosts_is_rejected(
     host: Host, route: str, body: dict[str, int]
 ) -> None:
     host.alice.post(route.format("supvisors_http:*"), body).assert_error(
-        409, "every host", "--address"
+        409, "every host", "--host"
     )

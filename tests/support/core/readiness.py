@@ -8,13 +8,16 @@ from supvisors.domain.model import (
 from supvisors.domain.runs import CheckOutcome
 from tests.support.core.executing import ExecutingCluster
 
+#: A host names the check in its report.
+REASON = "readiness tcp 127.0.0.1:5432 has not passed within 60 s: connection refused"
+
 
 def checked(cluster: ExecutingCluster, name: str, host: str, outcome: CheckOutcome) -> None:
     """Report the result of a check, as the agent of a host does."""
     tap = cluster.nodes[host].tap
     run = tap.runs.run(name)
     assert run is not None
-    tap.runs.health.record_check(name, run.execution_id, outcome, "connection refused")
+    tap.runs.health.record_check(name, run.execution_id, outcome, REASON)
     record = tap.changed_reports()
     assert record is not None
     cluster.handle_input(host, record)

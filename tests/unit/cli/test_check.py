@@ -457,6 +457,7 @@ def test_json_output_summarises_a_valid_file(tmp_path: Path, free_port: int) -> 
         "interpreter": "suitable",
         "ok": True,
         "findings": [],
+        "advice": [],
         "no_failover": [],
         "summary": {
             "address": "alpha",

@@ -32,7 +32,8 @@ def suggested(
     )
     warnings = map(str, examine_section(supervisor_conf.read(str(conf))).warnings)
     own = [each for each in warnings if "program:ip" in each and "shop:address" in each]
-    return [element for each in own for element in (FENCE, TOGETHER) if element in each]
+    hints = {FENCE: "self_fence to auto", TOGETHER: "failover to together"}
+    return [element for each in own for element, hint in hints.items() if hint in each]
 
 
 @pytest.mark.parametrize(

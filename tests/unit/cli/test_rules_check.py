@@ -29,7 +29,7 @@ def test_a_rules_file_can_be_checked_without_a_configuration(tmp_path: Path) -> 
     assert done.returncode == 0, done.stderr
     assert "rules.xml: " in done.stdout
     assert done.stdout.startswith("OK: ")
-    assert done.stdout.endswith(", checked without a supervisord.conf (applications: db)\n")
+    assert done.stdout.endswith(": checked without a supervisord.conf (applications: db)\n")
 
 
 def test_every_error_is_reported_with_its_line_number(tmp_path: Path) -> None:
@@ -51,7 +51,7 @@ def test_rules_are_checked_against_the_given_configuration(tmp_path: Path) -> No
     conf = write(tmp_path, f"{BASE}{PROGRAMS}{ADDRESSES}")
     done = run("rules", "check", rules, "-c", conf)
     assert (done.returncode, done.stderr) == (0, "")
-    assert f", checked against {conf} (applications: db)" in done.stdout
+    assert f": checked against {conf} (applications: db)" in done.stdout
 
     rules.write_text(TEXT.format(1).replace("beta", "gamma"))
     done = run("rules", "check", rules, "-c", conf)

@@ -570,7 +570,7 @@ def _health_restarts(outcome: Outcome) -> str:
     if run is None or not run.health_restarts:
         return ""
     times = "once" if run.health_restarts == 1 else f"{run.health_restarts} times"
-    return f", and was restarted {times} there for being unhealthy"
+    return f", and its health checks have restarted it {times} on {_host(outcome)}"
 
 
 def shared_machine(cluster: Cluster, slot: Slot) -> str:

@@ -441,7 +441,7 @@ class Views:
             state = "disabled"
         elif process.present:
             state = "down on some hosts"
-        return f"required and {state}"
+        return f"{state} although it is required"
 
 
 def _may_be_misplaced(slot: Slot) -> bool:

@@ -468,7 +468,7 @@ UNMANAGED = (
             ["web:web_1", "", True],
             "BAD_NAME",
             "web:web_1 is not configured on this host (alpha). Hint: name a host that has the "
-            "program, with 'supvisors start web:web_1 --address HOST'",
+            "program, with 'supvisors start web:web_1 --host HOST'",
         ),
         (
             disabled("web:web_1"),

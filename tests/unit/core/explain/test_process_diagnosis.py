@@ -179,7 +179,7 @@ def test_warns_about_a_missing_replica_unless_its_host_is_drained() -> None:
         "copy_missing",
         "stopped on beta",
         BY_COMMAND.text,
-        "'supvisors start shop:web --address beta'",
+        "'supvisors start shop:web --host beta'",
     )
     cluster.set_intent("drained", "beta")
     assert warnings(cluster) == []

@@ -19,7 +19,7 @@ from supvisors.domain.model import (
 )
 from supvisors.domain.model import ProcessState as S
 from supvisors.domain.runs import CheckOutcome
-from tests.support.core.readiness import checked, started
+from tests.support.core.readiness import REASON, checked, started
 from tests.support.messages import assert_mentions
 
 CHECK = Check(CheckKind.TCP, "127.0.0.1:5432")
@@ -34,7 +34,8 @@ def test_why_and_plans_name_the_check_that_a_start_sequence_waits_for() -> None:
     why = cluster.nodes["beta"].core.why("shop:db")
     assert why is not None
     for text in (why.slots[0].text, cluster.view("beta").plans[0].why):
-        assert "tcp 127.0.0.1:5432 (connection refused)" in text
+        assert REASON in text
+        assert text.count("tcp 127.0.0.1:5432") == 1
     checked(cluster, "shop:db", "alpha", CheckOutcome.PASSED)
     assert cluster.commands() == ["start shop:web at alpha"]
 
@@ -77,7 +78,7 @@ def test_why_reports_a_failed_liveness_check_of_a_program_that_has_started() -> 
     checked(cluster, "shop:db", "alpha", CheckOutcome.FAILED)
     why = cluster.nodes["beta"].core.why("shop:db")
     assert why is not None
-    assert "is now UNHEALTHY (connection refused)" in why.slots[0].text
+    assert f"is now UNHEALTHY ({REASON})" in why.slots[0].text
     assert "left running" in why.slots[0].hint
 
 
@@ -101,6 +102,7 @@ def test_start_waits_for_the_result_of_the_check(
         assert response.fault == "ABNORMAL_TERMINATION"
         assert "shop:db" in response.text
         assert_mentions(response.text, "readiness", "tcp 127.0.0.1:5432", "within 60 s")
+        assert response.text.count("tcp 127.0.0.1:5432") == 1
     assert cluster.commands() == ["start shop:db at beta"]
 
 
