@@ -136,7 +136,7 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
     # a section of the block takes the place of the fixed one
     for header in re.findall(r"^\[.*?\]", text, re.M):
         written = re.sub(rf"^{re.escape(header)}\n(?:(?!\[).*\n)*", "", written, flags=re.M)
-    base.conf.write_text(f"{written}\n{text}")
+    base.conf.write_text(f"{written}\n{text}".replace("/var/log/supervisor", str(tmp_path)))
     shutil.copy(ROOT / "examples" / "rules.xml", tmp_path)
     words = [["check"]]
     if "address_list" in text or "state_dir" in text:  # the page says that keys are needed then
