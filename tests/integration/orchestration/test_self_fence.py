@@ -169,6 +169,7 @@ def test_reloaded_self_fence_value_applies_only_from_the_next_start_of_the_progr
     scenario: Scenario,
 ) -> None:
     start(scenario, "gamma,beta", 0, namespaces=False)
+    scenario.release(DB)
     master = scenario.supvisors(scenario.wait_master())
 
     def reload(old_s: int, new_s: int) -> None:
