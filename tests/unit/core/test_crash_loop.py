@@ -113,10 +113,25 @@ def test_a_process_that_returns_from_another_host_leaves_its_old_crashes_behind(
     assert loops(cluster)
 
 
+@pytest.mark.parametrize(("run_s", "is_looping"), [(2, True), (60, False)])
+def test_a_loop_spans_hosts_unless_the_process_recovered_between_them(
+    run_s: int, is_looping: bool
+) -> None:
+    cluster = shop()
+    for host, next_host in (LOCAL, "beta"), ("beta", LOCAL):
+        crash(cluster, TOOL, host, run_s)
+        crash(cluster, TOOL, host, 2)
+        cluster.report_states(TOOL, host, S.EXITED, expected=False)
+        failover = ProcessCause(CauseCode.RECOVERY, previous_address=host)
+        cluster.report_states(TOOL, next_host, S.STARTING, S.RUNNING, cause=failover)
+    assert bool(loops(cluster)) == is_looping
+
+
 @pytest.mark.parametrize(
     ("code", "restarts", "is_looping"), [(1, 50, True), (1, 1, False), (0, 50, False)]
 )
 def test_a_snapshot_reveals_a_crash_loop(code: int, restarts: int, is_looping: bool) -> None:
     facts = ExitFacts(code=code, run_time_ms=2500)
     info = ProcessInfo("tool", "tool", S.RUNNING, exit=facts, restarts=restarts)
-    assert crash_loop.is_looping(crash_loop.after_snapshot((), info), info, 1) == is_looping
+    crashes = crash_loop.after_snapshot(crash_loop.NO_CRASHES, info, LOCAL)
+    assert crash_loop.is_looping(crashes, info, LOCAL, 1) == is_looping

@@ -426,7 +426,7 @@ class ProcessDiagnosis:
             )
 
     def _crash_loops(self) -> Iterator[Finding]:
-        """Yield a finding for each address on which a process keeps crashing and restarting."""
+        """Yield a finding for each copy of a process that keeps crashing and restarting."""
         for (process, address), crashes in self._processes.crashes.items():
             name = process.namespec
             info = process.infos[address]
@@ -437,22 +437,25 @@ class ProcessDiagnosis:
                 not process.alive and self._is_in_progress(last)
             )
             own = (each for each in outcomes if each.slot.replica in ("", address.name))
+            running_s = self._running_s(process, address)
+            crashed = process.infos.get(self._addresses.get(crashes.host) or address, info)
             if (
                 is_restarted
                 and not any(each.status.reason in RETRIES for each in own)
                 and address.state is AddressState.RUNNING
-                and crash_loop.is_looping(crashes, info, self._running_s(process, address))
+                and crash_loop.is_looping(crashes, info, address.name, running_s)
             ):
-                ended = history.describe_exit(info.exit)
+                ended = history.describe_exit(crashed.exit)
+                several = "several hosts, most recently on " if crashes.spans_hosts else ""
                 warning = Notice(
                     "crash_loop",
-                    f"{name} is in a crash loop on {address.name}: {ended}",
-                    texts.see_errors(info, address.name),
-                    address.name,
+                    f"{name} is in a crash loop on {several}{crashes.host}: {ended}",
+                    texts.see_errors(crashed, crashes.host),
+                    crashes.host,
                 )
                 reason = f"it keeps crashing ({ended})"
                 cause = ProblemCause.CRASH_LOOP
-                yield _about(process, cause, "is in a crash loop", warning, reason, address.name)
+                yield _about(process, cause, "is in a crash loop", warning, reason, crashes.host)
 
     def _is_in_progress(self, outcomes: Sequence[Outcome]) -> bool:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)

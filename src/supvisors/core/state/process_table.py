@@ -10,7 +10,7 @@ alive there. It is NONE otherwise, for example after the host was lost or the pr
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
 from itertools import chain
@@ -28,6 +28,7 @@ from supvisors.core.rulebook import RuleBook
 from supvisors.core.state import crash_loop
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_table import AddressTable
+from supvisors.core.state.crash_loop import NO_CRASHES, Crashes
 from supvisors.core.state.process import (
     SPAWNED_STATES,
     LostHostState,
@@ -94,7 +95,7 @@ class ProcessTable:
         self.reports = Reports()
         self.conflicts: set[Process] = set()
         #: Only processes that have crashed recently have an entry.
-        self.crashes: dict[tuple[Process, Address], crash_loop.Crashes] = {}
+        self.crashes: dict[tuple[Process, Address], Crashes] = {}
         #: When the state was received, in monotonic time, if a warning can depend on its age.
         self.received_s: dict[tuple[Process, Address], float] = {}
 
@@ -242,9 +243,9 @@ class ProcessTable:
         before = process.infos.get(address)
         info = info_after(change, before)
         self._put(address, process, info)
-        if crash_loop.is_fresh_start(before, info):
-            self.crashes.pop((process, address), None)
-        self._track_crashes(address, process, crash_loop.after_change, info)
+        source = self._addresses.get(crash_loop.continued_host(before, info, address.name))
+        crashes = self.crashes.pop((process, source), NO_CRASHES) if source else NO_CRASHES
+        self._set_crashes(address, process, crash_loop.after_change(crashes, info, address.name))
         return process, before
 
     def replace(
@@ -262,7 +263,9 @@ class ProcessTable:
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
                 self._put(address, process, info)
-                self._track_crashes(address, process, crash_loop.after_snapshot, info)
+                crashes = self.crashes.get((process, address), NO_CRASHES)
+                crashes = crash_loop.after_snapshot(crashes, info, address.name)
+                self._set_crashes(address, process, crashes)
                 touched.append(process)
             elif self.check_health(address, process):
                 touched.append(process)
@@ -394,21 +397,17 @@ class ProcessTable:
         else:
             self._known[address][process] = None
         self.received_s.pop((process, address), None)
-        if info and info.state is ProcessState.RUNNING and (info.exit or process.rule.readiness):
+        is_timed = process.rule.readiness or (process, address) in self.crashes
+        if info and info.state is ProcessState.RUNNING and (info.exit or is_timed):
             self.received_s[process, address] = self._clock.now
         self.check_health(address, process)
         if process.managed:
             self._update_conflict(process)
             self._touch(process)
 
-    def _track_crashes(
-        self,
-        address: Address,
-        process: Process,
-        update: Callable[[crash_loop.Crashes, ProcessInfo], crash_loop.Crashes],
-        info: ProcessInfo,
-    ) -> None:
-        if crashes := update(self.crashes.pop((process, address), ()), info):
+    def _set_crashes(self, address: Address, process: Process, crashes: Crashes) -> None:
+        self.crashes.pop((process, address), None)
+        if crashes.runs_s:
             self.crashes[process, address] = crashes
 
     def _update_conflict(self, process: Process) -> None:
