@@ -79,6 +79,11 @@ class Plans:
         self._log_retries(outcome)
         if status.state not in UNSETTLED or status.cause.kind in _LOCAL_CAUSES:
             return
+        # A follower can receive the end of a run before it regards the host as gone. A replica
+        # cannot move, so no start follows until its host returns, which is another cause.
+        is_stranded = slot.replica and status.reason is Reason.HOST_UNREACHABLE
+        if is_stranded and status.cause.kind in (CauseKind.HOST_LOST, CauseKind.HOST_SHUT_DOWN):
+            return
         key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
         plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
         if previous is not None and previous is not plan:
