@@ -17,7 +17,8 @@ DEV := .venv/.ready-to-develop
 VENV_4_2 := build/venv-supervisor-4.2
 SETUP := tools/setup.sh
 # Maven's download cache, and the expected checksums of the downloads.
-M2 ?= $(HOME)/.m2/repository
+# Maven ignores $HOME, which GitHub changes in a container.
+M2 ?= $(shell getent passwd $$(id -u) | cut -d: -f6)/.m2/repository
 CHECKSUMS := $(CURDIR)/clients/java/checksums.txt
 MVN := mvn --batch-mode --quiet --file clients/java/pom.xml
 CORES := $(shell nproc)

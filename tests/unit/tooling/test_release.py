@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import os
+import pwd
 import subprocess
 import sys
 import tomllib
@@ -56,3 +57,11 @@ def test_audited_bill_of_materials_covers_python_javascript_and_java(tmp_path: P
     names = {each["purl"].partition("@")[0] for each in json.loads(file.read_text())["components"]}
     assert names >= {"pkg:pypi/pyzmq", "pkg:npm/preact", "pkg:maven/org.zeromq/jeromq"}
     assert "pkg:maven/org.junit.jupiter/junit-jupiter" not in names
+
+
+def test_dist_finds_the_maven_downloads_if_home_is_changed(tmp_path: Path) -> None:
+    """GitHub changes HOME in a container, but Java reads the user database."""
+    environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path)}
+    command = ["make", "--dry-run", "dist"]
+    steps = subprocess.check_output(command, cwd=ROOT, env=environment, text=True)
+    assert f"cd {pwd.getpwuid(os.getuid()).pw_dir}/.m2/repository " in steps
