@@ -1,5 +1,5 @@
 // The entries have no messages, because the grouping must not depend on them. Times are in seconds.
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Entry } from "./entries";
 import { groupIncidents, isInternal } from "./incidents";
 
@@ -148,4 +148,38 @@ test("the agent's events are hidden unless it has crashed", () => {
     event(1, "", "beta", cause, "", "supvisors:supvisors"),
   );
   expect(events.map(isInternal)).toEqual([true, false]);
+});
+
+test("a later move of a process that survived a partition is not a result of the partition", () => {
+  const back = host(20, "beta", "RUNNING", "checked");
+  expect(story([...LOSS, back, event(3600, "RUNNING", "gamma", "operator", "beta")])).toEqual([
+    "beta stopped responding (not moved: shop:db)",
+    "beta is back",
+    "event",
+  ]);
+  expect(story([...LOSS, back, { ...MOVE, dateMs: 30_000 }])).toEqual([MOVED, "beta is back"]);
+});
+
+test("the time between the outages of a drain is not downtime", () => {
+  const move = (at: number, who: string) => [
+    event(at, "STOPPED", "beta", "operator", "", who),
+    event(at + 1, "RUNNING", "gamma", "operator", "beta", who),
+    outage(at, at + 1),
+  ];
+  expect(
+    story([intent(10, "beta", "drained"), ...move(10, "shop:db"), ...move(70, "shop:web")]),
+  ).toEqual(["beta was drained; shop moved to gamma; down several times"]);
+});
+
+test("the work grows linearly with the number of hosts that share an outage", () => {
+  const reads = (count: number) => {
+    const names = Array.from({ length: count }, (_, index) => `host${index}`);
+    const losses = names.flatMap((name) => [host(10, name, "SILENT"), lost(10, "shop:db", name)]);
+    const get = vi.spyOn(Map.prototype, "get");
+    groupIncidents([outage(10, 12), ...losses], { endsNow: true, health: {} });
+    const calls = get.mock.calls.length;
+    get.mockRestore();
+    return calls;
+  };
+  expect(reads(400)).toBeLessThan(5 * reads(100));
 });

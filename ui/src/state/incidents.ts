@@ -34,6 +34,13 @@ const OPENINGS: Record<string, [Kind, string]> = {
   host_shut_down: ["shutdown", "was shut down"],
 };
 
+interface Outage {
+  /** Its detection, or an earlier last heartbeat of a lost host. NaN if that is unknown. */
+  beganMs: number;
+  endedMs: number;
+  followsLoss: boolean;
+}
+
 interface Incident {
   kind: Kind;
   /** The first entry of a host's incident, or the entry that counts the crashes. */
@@ -48,7 +55,7 @@ interface Incident {
   /** By process, the event with which it was RUNNING again. */
   recovered: Map<string, Entry>;
   /** By application, the completed outages that began with this incident. */
-  outages: Map<string, Entry[]>;
+  outages: Map<string, Outage[]>;
   details: Entry[];
 }
 
@@ -65,7 +72,6 @@ const isSoonAfter = (causeMs: number, dateMs: number) =>
 
 /** Finds the incidents in a list of entries, and the incident to which each entry belongs. */
 class Grouping {
-  readonly incidents: Incident[] = [];
   readonly owners = new Map<Entry, Incident>();
   /** By application, the incident that would explain the status Down. */
   readonly suspects = new Map<string, Incident>();
@@ -103,7 +109,6 @@ class Grouping {
       outages: new Map(),
       details: [],
     };
-    this.incidents.push(incident);
     append(this.bySubject, subject, incident);
     if (kind === "drain") this.drains.push(incident);
     return incident;
@@ -201,6 +206,8 @@ class Grouping {
     const isAwaited = awaiting && awaiting.kind !== "drain" && !awaiting.recovered.has(who);
     const incident = isAwaited ? awaiting : this.ongoing(address, event, kind);
     if (!incident || incident.recovered.has(who)) return;
+    // After a partition, a process runs again without an event, and may move for another reason.
+    if (address && incident.kind !== kind && event.dateMs > incident.endedMs) return;
     if (state === "RUNNING") incident.recovered.set(who, event);
     return incident.kind === kind ? incident : undefined;
   }
@@ -221,8 +228,11 @@ class Grouping {
           atMs <= dateMs &&
           (isSoonAfter(atMs, firstMs) || (incident.kind === "loss" && firstMs < atMs)),
       );
-      for (const incident of new Set(found.map((each) => each.incident)))
-        append(incident.outages, who, entry);
+      const causes = [...new Set(found.map((each) => each.incident))];
+      const losses = causes.filter((each) => each.kind === "loss");
+      const beganMs = Math.min(firstMs, ...losses.map((each) => each.lastSeenMs ?? Number.NaN));
+      const outage = { beganMs, endedMs: dateMs, followsLoss: losses.length > 0 };
+      for (const incident of causes) append(incident.outages, who, outage);
       return found[0]?.incident;
     }
     const isRetry = RETRY_CODES.includes(code);
@@ -244,20 +254,20 @@ function boundText(durationMs: number): string {
 }
 
 /** Returns how long an application was down, or "" if the beginning or the end is unknown. */
-function downtimeText(incident: Incident, name: string, all: Incident[]): string {
+function downtimeText(incident: Incident, name: string): string {
   const outages = incident.outages.get(name) ?? [];
   const [first, last] = [outages[0], outages.at(-1)];
-  if (!first?.firstMs || !last) return "";
+  if (!first || !last) return "";
+  // The history omits frequent repeats, so a sum could be too small.
+  if (first !== last && !first.followsLoss) return "down several times";
   // The status Down also ends when an operator stops the application.
   const hasRecovered = [...incident.recovered.values(), ...incident.details].some(
     ({ who, state, dateMs }) =>
-      state === "RUNNING" && applicationOf(who) === name && dateMs <= last.dateMs + EARLY_MS,
+      state === "RUNNING" && applicationOf(who) === name && dateMs <= last.endedMs + EARLY_MS,
   );
-  const causes = all.filter((each) => each.outages.get(name)?.includes(first));
-  const losses = causes.filter((each) => each.kind === "loss");
-  const beganMs = Math.min(first.firstMs, ...losses.map((each) => each.lastSeenMs ?? Number.NaN));
-  if (!hasRecovered || !(beganMs < last.dateMs)) return "";
-  return `down for ${losses.length ? "up to" : "about"} ${boundText(last.dateMs - beganMs)}`;
+  const durationMs = last.endedMs - first.beganMs;
+  if (!hasRecovered || !(durationMs > 0)) return "";
+  return `down for ${first.followsLoss ? "up to" : "about"} ${boundText(durationMs)}`;
 }
 
 /** Returns what has moved and where to. An application is named if none of it was left behind. */
@@ -288,12 +298,7 @@ interface Knowledge {
 }
 
 /** Returns the row of an incident. With `isComplete`, no event since its beginning is missing. */
-function summarize(
-  incident: Incident,
-  all: Incident[],
-  down: string[],
-  isComplete: boolean,
-): Entry {
+function summarize(incident: Incident, down: string[], isComplete: boolean): Entry {
   const { kind, opening, title, details, outages, beganMs } = incident;
   const { names, hosts, left } = movesOf(incident);
   const isLoop = (opening.count ?? 1) > 1;
@@ -305,7 +310,7 @@ function summarize(
   if (down.length)
     clauses.push(`${formatList(down, 3)} ${down.length > 1 ? "are" : "is"} down now`);
   for (const name of isLoop ? [] : outages.keys()) {
-    const text = !down.includes(name) && downtimeText(incident, name, all);
+    const text = !down.includes(name) && downtimeText(incident, name);
     const isNamed = names.join() === name && !down.length && outages.size === 1;
     if (text) clauses.push(isNamed ? text : `${name} ${text}`);
   }
@@ -344,15 +349,14 @@ function summarize(
 
 /** Replaces the entries of each incident with one row. `entries` must be unfiltered, newest first. */
 export function groupIncidents(entries: Entry[], { endsNow, health }: Knowledge): Entry[] {
-  const { incidents, owners, suspects } = new Grouping(entries.toReversed(), endsNow);
+  const { owners, suspects } = new Grouping(entries.toReversed(), endsNow);
   const gapMs = entries.find(({ kind }) => kind === "gap")?.dateMs ?? -Infinity;
-  const withOutages = incidents.filter(({ outages }) => outages.size);
   const allDown = [...suspects.keys()].filter((name) => endsNow && health[name] === "Down");
   return entries.flatMap((entry) => {
     const incident = owners.get(entry);
     if (!incident) return entry;
     if (entry !== incident.opening) return [];
     const down = allDown.filter((name) => suspects.get(name) === incident);
-    return summarize(incident, withOutages, down, endsNow && gapMs < incident.beganMs);
+    return summarize(incident, down, endsNow && gapMs < incident.beganMs);
   });
 }
