@@ -68,15 +68,16 @@ class Launch(NamedTuple):
 
 
 def _busy_share(cluster: LargeCluster) -> float:
-    """Return the share of the next seconds in which the busiest process needs a processor."""
-    pids = [each.pid for each in cluster.member_runners]
-    pids += [each.agent_pid() for each in cluster.directors.values()]
+    """Return the share of the next seconds in which the simulation needs a processor.
+
+    The directors do not count, because their cost is what the benchmark measures.
+    """
 
     def busy_s(pid: int) -> float:
         running_ns, waiting_ns, _ = Path(f"/proc/{pid}/schedstat").read_text().split()
         return (int(running_ns) + int(waiting_ns)) / 1e9
 
-    before_s = {pid: busy_s(pid) for pid in pids if pid}
+    before_s = {each.pid: busy_s(each.pid) for each in cluster.member_runners}
     time.sleep(SETTLE_S)
     return max(busy_s(pid) - before_s[pid] for pid in before_s) / SETTLE_S
 
@@ -87,7 +88,7 @@ def _running(shape: Shape) -> Iterator[LargeCluster]:
 
     Raises:
         OverloadError: a check in the `with` block failed, and the machine is overloaded.
-        AssertionError: such a check failed although CPU time was available.
+        AssertionError: such a check failed although CPU time was available, or an error was logged.
     """
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as directory,
@@ -97,7 +98,7 @@ def _running(shape: Shape) -> Iterator[LargeCluster]:
             yield cluster
         except AssertionError as error:
             symptom = f"{shape.size} hosts: {' '.join(str(error).split())[:1000]}"
-            if _busy_share(cluster) >= OVERLOAD_SHARE:
+            if not cluster.errors() and _busy_share(cluster) >= OVERLOAD_SHARE:
                 raise OverloadError(symptom) from error
             raise AssertionError(symptom) from error
         assert not cluster.errors(), cluster.summary()

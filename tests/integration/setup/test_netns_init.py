@@ -6,7 +6,6 @@ The hosts are configured as Debian configures them: no identifier, and an includ
 from __future__ import annotations
 
 import os
-import re
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -138,13 +137,9 @@ def test_user_program_fails_over_after_following_the_rules_file_instructions(hos
     hosts.run("alpha", "status")
     assert "already set up" in hosts.run("alpha", "init", "--example", "--reload")
     for host in hosts.by_name.values():
-        (host.directory / "conf.d/mine.conf").write_text(f"{OWN_PROGRAM}autostart = false\n")
+        (host.directory / "conf.d/mine.conf").write_text(f"{OWN_PROGRAM}failover = together\n")
     hosts.run("alpha", "cluster", "update", "--healthy-time", "0", "--yes")
-    for host in hosts.by_name.values():
-        rules = host.directory / "supvisors-rules.xml"
-        rules.write_text(re.sub(r"(?m)^  <!--\n((?:.*\n)*?)  -->\n", r"\1", rules.read_text()))
-    hosts.run("alpha", "rules", "apply", "--yes")
-    hosts.run("alpha", "start", "mine")
+    hosts.run("alpha", "conciliate", "--keep", "alpha", "mine")
     hosts.wait_running({**example_on("alpha"), "mine:mine": ["alpha"]}, *NAMES)
 
     hosts.kill("alpha")
