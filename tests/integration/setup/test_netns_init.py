@@ -18,6 +18,7 @@ import pytest
 from tests.support.cli.harness import COMMAND, RPC, TIMEOUT_S
 from tests.support.live.harness import BASE, LiveHost, wait_for
 from tests.support.live.netns import Net
+from tests.support.messages import phrase
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
@@ -60,6 +61,8 @@ class Hosts:
         )
         print(f"{name}$ supvisors {' '.join(arguments)}\n{done.stdout}{done.stderr}")
         assert done.returncode == 0, host.log()
+        if "join" in arguments:  # the other hosts work, although they are not connected yet
+            assert phrase("is down", "core/explain/diagnosis.py") not in done.stderr
         return done.stdout
 
     def form_cluster(self) -> None:

@@ -143,8 +143,8 @@ def reload_and_wait(
                 state = status["supvisors"]["statename"]
                 if state in ("OPERATION", "CONCILIATION") and is_ready(status):
                     return status
-                titles = (problem["title"] for problem in status["problems"])
-                progress = "; ".join([f"its state is {state}", *titles])
+                hosts = [each["statename"] for each in status["addresses"]]
+                progress = f"{hosts.count('RUNNING')} of {len(hosts)} hosts are connected"
                 reason = "; ".join([f"its state is {state}", *status["warnings"]])
             show([f"waiting for Supvisors ({progress})"])
             if time.monotonic() > deadline_s:
