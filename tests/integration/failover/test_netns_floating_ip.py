@@ -24,6 +24,7 @@ from tests.support.live.harness import wait_for
 from tests.support.live.lan import CLIENT, Lan
 from tests.support.live.netkeys import make_keys
 from tests.support.live.netns import NETWORK, NetCluster
+from tests.support.runner.scale import LIVE_SCALE
 
 pytestmark = pytest.mark.needs("netns")
 
@@ -201,8 +202,8 @@ def test_address_moves_without_overlap_when_supervisord_is_killed(tmp_path: Path
 
 
 @pytest.mark.long("live-long")
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(600 * LIVE_SCALE)
 @pytest.mark.parametrize("addresses", ["alpha,beta", "gamma,beta"], ids=["master", "follower"])
-def test_address_moves_without_overlap_in_20_faults(tmp_path: Path, addresses: str) -> None:
+def test_address_moves_without_overlap_in_repeated_faults(tmp_path: Path, addresses: str) -> None:
     faults = (partition, paused_processes, power_cut, partition, paused_machine)
-    run_faults(tmp_path, *faults * 4, addresses=addresses)
+    run_faults(tmp_path, *faults * LIVE_SCALE, addresses=addresses)

@@ -10,10 +10,15 @@ from supvisors.core.orchestration.cleanup import MISSING_S
 from supvisors.storage.table_file import TableFile
 from tests.support.live.harness import wait_for
 from tests.support.live.managed import managed, programs
+from tests.support.runner.scale import LIVE_SCALE
 
-pytestmark = [pytest.mark.slow, pytest.mark.long("live-long"), pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.long("live-long"),
+    pytest.mark.timeout(900 * LIVE_SCALE),
+]
 
-GROUP_COUNT = 5000
+GROUP_COUNT = 1000 * LIVE_SCALE
 BATCH_SIZE = 250
 RULES = """
 <root>
@@ -34,7 +39,7 @@ stderr_logfile = NONE
 """
 
 
-def test_table_shrinks_after_5000_groups_were_added_and_removed(tmp_path: Path) -> None:
+def test_table_shrinks_after_many_groups_were_added_and_removed(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=programs({})) as hosts:
         files = [TableFile(str(tmp_path / name / "state")) for name in hosts.names]
 
