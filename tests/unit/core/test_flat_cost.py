@@ -19,6 +19,7 @@ from supvisors.core.orchestration.sender import CALLS_MAX
 from supvisors.core.protocol.outputs import Output
 from supvisors.core.reconciler.observe import observe
 from tests.support.core.large import PROCESSES, CoreWithManyPeers
+from tests.support.runner.scale import LIVE_SCALE
 
 pytestmark = pytest.mark.slow
 
@@ -136,7 +137,7 @@ def test_one_change_costs_the_same_in_an_application_of_any_size(size: int) -> N
         assert many <= 2 * few
 
 
-@pytest.mark.parametrize("size", [20, pytest.param(1000, marks=LONG)])
+@pytest.mark.parametrize("size", [20, pytest.param(200 * LIVE_SCALE, id="many", marks=LONG)])
 @pytest.mark.parametrize("is_one_application", [True, False])
 def test_automatic_start_cost_is_linear_in_the_number_of_processes(
     size: int, is_one_application: bool
