@@ -26,6 +26,7 @@ from tests.support.checker.failures import (
     departures,
     failures_of,
     idle_s,
+    lasting_hangs,
     late_arrivals,
     may_restart,
     rivals,
@@ -121,7 +122,9 @@ class Causes:
         names = cluster.configuration.applications
         self.failovers = {name: list(self._failovers(name)) for name in names}
         self._departures = {name: list(departures(cluster, name)) for name in names}
-        self._late_arrivals = {name: list(late_arrivals(cluster, name)) for name in names}
+        self._failed_checks = {
+            name: [*late_arrivals(cluster, name), *lasting_hangs(cluster, name)] for name in names
+        }
         for slot in cluster.slots:
             causes = [*self._requests(slot), *self._replacements(slot), *self._strategies(slot)]
             causes += [_for_slot(cause, slot) for cause in self.failovers[slot.application]]
@@ -313,7 +316,7 @@ class Causes:
     def _strategies(self, slot: Slot) -> Iterator[Cause]:
         """Yield the causes that come from failures anywhere in the application."""
         failures = self.application_failures(slot, RunningFailureStrategy.RESTART_APPLICATION)
-        late = self._late_arrivals[slot.application]
+        late = self._failed_checks[slot.application]
         for failure in [*failures, *self._departures[slot.application], *late]:
             if failure.slot is not slot or failure in late:
                 known_s = self._acted_s(failure)
@@ -341,7 +344,7 @@ class Causes:
 
         Programs are retried in place until then, so the move also ends runs that began later.
         """
-        failures = self._departures[slot.application] + self._late_arrivals[slot.application]
+        failures = self._departures[slot.application] + self._failed_checks[slot.application]
         for slow in self._cluster.history.slow_stops(self._cluster.now_s):
             if application_of(slow.program) == slot.application and any(
                 each.at_s <= slow.end_s and slow.stopping_s <= self._acted_s(each)

@@ -132,6 +132,22 @@ def late_arrivals(cluster: HistoryView, application: str) -> Iterator[Failure]:
                 yield Failure(slot, run, at_s, is_loss=False)
 
 
+def lasting_hangs(cluster: HistoryView, application: str) -> Iterator[Failure]:
+    """Yield the stops of required programs that still hang after their host's health restarts.
+
+    Their application may leave at any later time, because a standby may have been unavailable.
+    """
+    for slot in filter(cluster.is_colocated, cluster.members(application)):
+        for run in slot.runs if slot.rule.required else ():
+            earlier = (r for r in slot.runs if r.host == run.host and r.end_s <= run.start_s)
+            hangs_s = [e.start_s for e in run.lapses if e.start_s < run.stopping_s <= e.end_s]
+            is_stopped = run.ending is Ending.STOPPED_BY_AGENT
+            if is_stopped and hangs_s and any(each.was_stopped_unhealthy for each in earlier):
+                # The programs before it in the stop order have stopped first.
+                began_s = max(hangs_s[0], run.stopping_s - cluster.deadlines.recovery_s)
+                yield Failure(slot, run, began_s, is_loss=False)
+
+
 def failures_of(cluster: HistoryView, slot: Slot) -> Iterator[Failure]:
     """Yield the crashes and losses of a slot, once for each strategy that may apply to them."""
     for failure in _events(cluster, slot):

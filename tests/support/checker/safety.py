@@ -58,7 +58,10 @@ def _check_retries(cluster: HistoryView, causes: Causes, slot: Slot, report: Rep
         if not is_retry or previous.end_s - previous.start_s >= UPTIME_RESET_S:
             attempts = 0
             pauses_s.clear()
-        if not is_retry or previous.was_stopped_unhealthy:
+        # After a conflict, the copy that ended last may have started first.
+        ended = (each for each in slot.runs if each.end_s <= run.start_s and each is not run)
+        last = max(ended, key=lambda each: each.end_s, default=previous)
+        if not is_retry or last.was_stopped_unhealthy:
             continue
         pauses_s[previous.host] = run.start_s - _pause_start_s(cluster, slot, previous, run)
         if previous.ending is Ending.START_FAILED and run.host not in pauses_s:

@@ -726,7 +726,8 @@ def _depends_on_load(status: Status) -> bool:
 
 
 def _may_need_room(outcome: Outcome) -> bool:
-    return outcome.own_status.state is State.WAITING or _depends_on_load(outcome.own_status)
+    is_waiting = outcome.own_status.state is State.WAITING or outcome.slot.is_left_unhealthy
+    return is_waiting or _depends_on_load(outcome.own_status)
 
 
 def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:

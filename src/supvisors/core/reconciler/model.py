@@ -25,7 +25,7 @@ from supvisors.domain.model import (
     ProcessRule,
     StartingStrategy,
 )
-from supvisors.domain.runs import Phase, ProgramKind, ProgramReport, Run, UpdateStage
+from supvisors.domain.runs import HealthState, Phase, ProgramKind, ProgramReport, Run, UpdateStage
 
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64
@@ -294,6 +294,15 @@ class Slot:
         run = report.run if report is not None else None
         is_same = run and (run.incarnation, run.run_id) == (record.incarnation, record.run_id)
         return run if is_same else None
+
+    @property
+    def is_left_unhealthy(self) -> bool:
+        """Whether the program is UNHEALTHY on a host that has given up on restarting it."""
+        run = self.active_run
+        if not run or not self.assignment or run.address not in self.assignment.unhealthy_hosts:
+            return False
+        reported = self.reported(run)
+        return reported is not None and reported.health is HealthState.UNHEALTHY
 
     def is_ready(self, run: RunRecord) -> bool:
         """Return whether a run has been RUNNING and passed its readiness check, or has completed.

@@ -30,7 +30,7 @@ from supvisors.core.reconciler.observe import (
     is_superseded,
     observe,
 )
-from supvisors.core.reconciler.placement import place
+from supvisors.core.reconciler.placement import Obstacle, obstacle, place
 from supvisors.core.reconciler.status import (
     BACK_OFF_S,
     HOST_ENDS,
@@ -117,6 +117,14 @@ class Moves:
                 yield outcome, run
             elif status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
                 yield outcome, run
+            elif slot.is_left_unhealthy and self._has_untried_host(slot):
+                yield outcome, run
+
+    def _has_untried_host(self, slot: Slot) -> bool:
+        """Return whether a host is available on which a program's check has not failed yet."""
+        tried = slot.assignment.unhealthy_hosts if slot.assignment else ()
+        obstacles = (obstacle(self._cluster, slot, name, tried) for name in slot.candidates)
+        return Obstacle.NOT_HOME in obstacles
 
     def _has_no_service(self, failed: Slot, run: RunRecord) -> bool:
         """Return whether no service works because of a failure, and not of an operator's stop."""
