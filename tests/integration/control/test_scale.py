@@ -100,7 +100,7 @@ def test_bad_input_is_rejected_with_the_fix(hosts: LiveCluster) -> None:
     for name, count, fix in (
         ("shop:worker", 7, "raise numprocs"),
         ("shop:8-queue", 1, "Did you mean 'shop:worker'"),
-        ("ntp", 1, "rules apply"),
+        ("ntp", 1, "failover = spread.*cluster update"),
     ):
         with pytest.raises(Fault, match=fix):
             api.scale(name, count)

@@ -142,7 +142,7 @@ def test_long_target_has_its_scale_and_runs_saturating_tests_last(tmp_path: Path
     )
     done = run(tmp_path, source, "--target=soak", SUPVISORS_SOAK="3")
     assert done.status == 0, done.output
-    assert "\n2 passed\n" in done.summary
+    assert done.summary.startswith("2 passed\n")
 
 
 def collect(*arguments: str) -> list[str]:
