@@ -23,6 +23,7 @@ WEB: Final = replace(STORE, required=True, liveness=Check(CheckKind.TCP, "8000")
 RETURN_S: Final = 150.0
 
 
+@pytest.mark.parametrize("colocated", [("shop",), ()], ids=["together", "spread"])
 @pytest.mark.parametrize(
     ("standby_fault", "homes"),
     [
@@ -32,7 +33,7 @@ RETURN_S: Final = 150.0
     ],
 )
 def test_hung_application_tries_a_returning_standby_once(
-    standby_fault: str, homes: list[str]
+    standby_fault: str, homes: list[str], colocated: tuple[str, ...]
 ) -> None:
     faults = [
         Fault(20.0, "lose power", ("gamma",), RETURN_S - 20.0),
@@ -41,7 +42,7 @@ def test_hung_application_tries_a_returning_standby_once(
     if standby_fault:
         faults.append(Fault(40.0, standby_fault, ("shop:web", "gamma"), 400.0))
     rules = {"shop:store": STORE, "shop:web": WEB}
-    world = Scenario(rules=rules, faults=tuple(faults), colocated=("shop",)).world()
+    world = Scenario(rules=rules, faults=tuple(faults), colocated=colocated).world()
     outcome = run_world(world)
 
     runs = [run for run in world.history.runs if run.program == "shop:web" and run.start_s < 440]

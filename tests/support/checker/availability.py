@@ -158,7 +158,10 @@ def _bound_s(
     bound_s += _peace_s(cluster, slot, hosts, since_s)
     # A check that has failed on every host may be wrong, so the cluster tries only rarely.
     unhealthy = {run.host for run in slot.runs if run.health_restarts and run.start_s <= at_s}
-    return bound_s + (HEALTH_RESTART_WINDOW_S if unhealthy.issuperset(hosts) else 0.0)
+    failed = {r.host for r in slot.runs if r.ending is Ending.START_FAILED and r.end_s <= at_s}
+    is_left_running = any(run.host in unhealthy for run in slot.alive(since_s))
+    tried = unhealthy | failed if is_left_running else unhealthy
+    return bound_s + (HEALTH_RESTART_WINDOW_S if tried.issuperset(hosts) else 0.0)
 
 
 def _peace_s(cluster: HistoryView, slot: Slot, hosts: list[str], since_s: float) -> float:

@@ -28,6 +28,7 @@ from tests.support.checker.failures import (
     idle_s,
     lasting_hangs,
     late_arrivals,
+    leaves_hung,
     may_restart,
     rivals,
     rules_changes_s,
@@ -508,6 +509,8 @@ class Causes:
         is_chosen = is_chosen or self._follows_kept_copies(slot, run)
         if is_chosen or any(self._gives_way(slot, run, o) for o in rivals(cluster, slot, run)):
             yield Cause(Kind.CONFLICT, at_s)
+        if leaves_hung(cluster, slot, run):
+            yield Cause(Kind.REPLACEMENT, at_s)
         for fault in cluster.timeline.faults(FaultKind.ORPHANED, run.host):
             if run.start_s <= fault.start_s <= at_s <= self._calm_after(fault.start_s):
                 yield Cause(Kind.DRAIN, fault.start_s)  # programs move away from a dead supervisord

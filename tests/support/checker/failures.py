@@ -133,19 +133,34 @@ def late_arrivals(cluster: HistoryView, application: str) -> Iterator[Failure]:
 
 
 def lasting_hangs(cluster: HistoryView, application: str) -> Iterator[Failure]:
-    """Yield the stops of required programs that still hang after their host's health restarts.
-
-    Their application may leave at any later time, because a standby may have been unavailable.
-    """
-    for slot in filter(cluster.is_colocated, cluster.members(application)):
-        for run in slot.runs if slot.rule.required else ():
-            earlier = (r for r in slot.runs if r.host == run.host and r.end_s <= run.start_s)
-            hangs_s = [e.start_s for e in run.lapses if e.start_s < run.stopping_s <= e.end_s]
-            is_stopped = run.ending is Ending.STOPPED_BY_AGENT
-            if is_stopped and hangs_s and any(each.was_stopped_unhealthy for each in earlier):
+    """Yield the lasting hangs for which a whole application may move or restart."""
+    for slot in cluster.members(application):
+        is_vital = cluster.is_colocated(slot) and slot.rule.required
+        for run in (run for run in slot.runs if leaves_hung(cluster, slot, run)):
+            strategies = cluster.strategies(slot, run.stopping_s)
+            if is_vital or RunningFailureStrategy.RESTART_APPLICATION in strategies:
                 # The programs before it in the stop order have stopped first.
-                began_s = max(hangs_s[0], run.stopping_s - cluster.deadlines.recovery_s)
+                began_s = max(run.start_s, run.stopping_s - cluster.deadlines.recovery_s)
                 yield Failure(slot, run, began_s, is_loss=False)
+
+
+def leaves_hung(cluster: HistoryView, slot: Slot, run: Run) -> bool:
+    """Return whether a run was stopped for another host, after health restarts had not helped.
+
+    This can happen at any later time, because that host may have been unavailable.
+    """
+    at_s = run.stopping_s
+    is_hung = any(lapse.start_s < at_s <= lapse.end_s for lapse in run.lapses)
+    if run.ending is not Ending.STOPPED_BY_AGENT or not is_hung:
+        return False
+    here = (each for each in slot.runs if each.host == run.host and each.start_s < at_s)
+    successor = next((each for each in slot.runs if each.start_s > at_s), None)
+    is_futile = (
+        successor is not None
+        and successor.host == run.host
+        and cluster.timeline.is_calm(at_s, successor.start_s)
+    )
+    return not is_futile and any(each.health_restarts for each in here)
 
 
 def failures_of(cluster: HistoryView, slot: Slot) -> Iterator[Failure]:

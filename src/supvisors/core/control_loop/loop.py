@@ -52,7 +52,7 @@ from supvisors.core.reconciler.requires import PASSES_MAX
 from supvisors.core.replication.table import Table
 from supvisors.core.shared import Shared
 from supvisors.domain.model import ConciliationStrategy
-from supvisors.domain.runs import Phase
+from supvisors.domain.runs import HOST_FAILURES_MAX, Phase
 
 #: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.
 SLOTS_PER_ITERATION: Final = 5_000
@@ -572,7 +572,7 @@ class ControlLoop:
             self._awaiting.get(previous.own_status.subject, {}).pop(key, None)
         if outcome is not None and outcome.own_status.reason is Reason.HOST_UNREACHABLE:
             self._awaiting[outcome.own_status.subject][key] = None
-        if outcome is not None and _depends_on_load(outcome.own_status):
+        if outcome is not None and _depends_on_load(outcome):
             self._placed_by_load[outcome.slot.rule.expected_loading].add(key)
         reserving = self._update_reservation(previous, outcome)
         before = _runs(previous)
@@ -720,14 +720,15 @@ def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
     return before.run.is_active and after.run.is_active and is_same_run(before.run, after.run)
 
 
-def _depends_on_load(status: Status) -> bool:
+def _depends_on_load(outcome: Outcome) -> bool:
+    status = outcome.own_status
     is_placed = status.state in (State.STARTABLE, State.OUTDATED)
-    return is_placed or status.reason in _BY_ROOM or status.reason in _KEPT_RUNNING
+    has_failed = outcome.slot.run is not None and outcome.slot.run.failures >= HOST_FAILURES_MAX
+    return is_placed or has_failed or status.reason in _BY_ROOM or status.reason in _KEPT_RUNNING
 
 
 def _may_need_room(outcome: Outcome) -> bool:
-    is_waiting = outcome.own_status.state is State.WAITING or outcome.slot.is_left_unhealthy
-    return is_waiting or _depends_on_load(outcome.own_status)
+    return outcome.own_status.state is State.WAITING or _depends_on_load(outcome)
 
 
 def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:

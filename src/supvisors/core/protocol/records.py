@@ -436,7 +436,7 @@ class ApplicationRecord:
         failed_at: the timestamp at which it left the last of these. A later start ends the pass.
         fallback: the home in which it last worked, and to which it returns after the pass.
         pause_s: the pause between the previous pass and the current one, or 0 in the first pass.
-        leaving: the failure for which it moves as soon as its slow programs have stopped.
+        leaving: the cause for which it moves as soon as its slow programs have stopped.
     """
 
     name: str

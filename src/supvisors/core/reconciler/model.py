@@ -25,7 +25,16 @@ from supvisors.domain.model import (
     ProcessRule,
     StartingStrategy,
 )
-from supvisors.domain.runs import HealthState, Phase, ProgramKind, ProgramReport, Run, UpdateStage
+from supvisors.domain.runs import (
+    HOST_FAILURES_MAX,
+    STABLE_S,
+    HealthState,
+    Phase,
+    ProgramKind,
+    ProgramReport,
+    Run,
+    UpdateStage,
+)
 
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64
@@ -295,14 +304,13 @@ class Slot:
         is_same = run and (run.incarnation, run.run_id) == (record.incarnation, record.run_id)
         return run if is_same else None
 
-    @property
-    def is_left_unhealthy(self) -> bool:
-        """Whether the program is UNHEALTHY on a host that has given up on restarting it."""
-        run = self.active_run
-        if not run or not self.assignment or run.address not in self.assignment.unhealthy_hosts:
+    def is_left_unhealthy(self, now_s: float) -> bool:
+        """Return whether the program is UNHEALTHY on a host that has given up on restarting it."""
+        reported = self.active_run and self.reported(self.active_run)
+        if not reported or reported.health is not HealthState.UNHEALTHY:
             return False
-        reported = self.reported(run)
-        return reported is not None and reported.health is HealthState.UNHEALTHY
+        is_recent = now_s < self.changed_s + STABLE_S  # after that, the host restarts it again
+        return self.rule.is_service and reported.failures >= HOST_FAILURES_MAX and is_recent
 
     def is_ready(self, run: RunRecord) -> bool:
         """Return whether a run has been RUNNING and passed its readiness check, or has completed.

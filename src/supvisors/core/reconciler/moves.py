@@ -83,7 +83,7 @@ class Moves:
         if is_halted and not (is_colocated and self._unit.occupied()):
             return None
         if is_colocated and not is_halted and not any(map(_ties_to_home, self._slots)):
-            if (leaving := self._record.leaving) and not self._slow_programs(leaving):
+            if (leaving := self._leaving()) and not self._slow_programs(leaving):
                 return replace(self._record, cause=leaving, leaving=None)
             for failed, run in () if leaving else self._failures():
                 is_vital = failed.slot.rule.required or self._has_no_service(failed.slot, run)
@@ -92,8 +92,23 @@ class Moves:
                     continue  # it is retried in place
                 if moved := self._leave_home(failed, run, is_vital=is_vital):
                     return moved
+            if not leaving and (cause := self._evacuation()) and self._slow_programs(cause):
+                return replace(self._record, cause=cause, leaving=cause)
         cause = (is_down and self._lost_host()) or self._evacuation() or self._job_left_behind()
         return replace(self._record, cause=cause, leaving=None) if cause else None
+
+    def _leaving(self) -> Cause | None:
+        """Return the cause for which the slow programs are stopping, unless the move is cancelled.
+
+        That happens if the host recovers or is undrained, or if the next home is lost.
+        """
+        cause = self._record.leaving
+        if cause is None or any(map(_ties_to_home, self._slots)):
+            return None
+        if cause.kind is CauseKind.HOME_FAILED or not any(slot.active_run for slot in self._slots):
+            return cause
+        departure = self._departure()
+        return departure.cause if departure and departure.state is State.OUTDATED else None
 
     # --- failures of programs --------------------------------------------------------------
 
@@ -117,7 +132,7 @@ class Moves:
                 yield outcome, run
             elif status.state is State.UNSCHEDULABLE and self._cluster.host(run.address).is_stalled:
                 yield outcome, run
-            elif slot.is_left_unhealthy and self._has_untried_host(slot):
+            elif slot.is_left_unhealthy(self._cluster.now_s) and self._has_untried_host(slot):
                 yield outcome, run
 
     def _has_untried_host(self, slot: Slot) -> bool:
@@ -167,13 +182,14 @@ class Moves:
                 return each
         return None
 
-    def _slow_programs(self, failure: Cause) -> list[Slot]:
+    def _slow_programs(self, cause: Cause) -> list[Slot]:
         """Return the slow programs that come first in the stop order, while any of them is alive.
 
-        They stop before the move begins, so that the failed program is retried in the meantime.
+        They stop before the move begins, so that a failed program is retried in the meantime, and
+        the move can still be cancelled.
         """
         quick = [s for s in self._slots if s.live_runs and s.stop_wait_s <= SLOW_STOP_S]
-        quick += (slot for slot in self._slots if slot.namespec == failure.subject)
+        quick += (slot for slot in self._slots if slot.namespec == cause.subject)
         limit = max((slot.stop_order for slot in quick), default=())
         slow = [slot for slot in self._slots if slot.stop_order > limit and slot.rule.has_failover]
         return slow if any(slot.live_runs for slot in slow) else []
@@ -195,6 +211,8 @@ class Moves:
     def placement(self) -> tuple[ApplicationRecord, float | None]:
         """Return the record without the trials and passes that are over, and its next change."""
         record = self._with_home() if self._application.rule.is_colocated else self._record
+        if record.leaving:
+            record = replace(record, leaving=self._leaving())
         if not record.fallback:
             return record, None
         now_s = self._cluster.now_s
@@ -208,10 +226,8 @@ class Moves:
         trial_ends_s = {slot.namespec: slot.changed_s + _trial_s(slot) for slot in healthy}
         proven_s = {n: min(stable_s, trial_ends_s.get(n, math.inf)) for n in record.unproven}
         record = replace(record, unproven=tuple(n for n, s in proven_s.items() if now_s < s))
-        if now_s >= stable_s or not self._unit.failed_homes():
-            record = replace(record, failed_homes=(), failed_at=0, pause_s=0)
-        if not record.failed_homes or any(map(_ties_to_home, self._slots)):
-            record = replace(record, leaving=None)
+        if record.failed_homes and (now_s >= stable_s or not self._unit.failed_homes()):
+            record = replace(record, failed_homes=(), failed_at=0, pause_s=0, leaving=None)
         if not record.failed_homes and not record.unproven:
             return replace(record, fallback=""), None
         times_s = (stable_s, *proven_s.values())
@@ -287,7 +303,7 @@ class Moves:
                 is_late = each.status.reason is Reason.NOT_READY and status.state is State.OUTDATED
                 is_running = slot.live_runs and each.status.state in (State.READY, State.OUTDATED)
                 yield Outcome(slot, status, status) if is_running or is_late else each
-        if (cause := self._record.leaving) and (slow := self._slow_programs(cause)):
+        if (cause := self._leaving()) and (slow := self._slow_programs(cause)):
             awaited = next(slot.namespec for slot in slow if slot.live_runs)
             waiting = Status(State.WAITING, Reason.PROGRAM_STOPPING, awaited, cause)
             for each in self._outcomes:

@@ -197,6 +197,9 @@ def _replacement_status(
     """Return OUTDATED if a run must be replaced and can be, and otherwise READY."""
     restart = restart_cause(application, slot, run)
     cause = restart or relocation_cause(cluster, application, slot, run)
+    if cause is None and (failed := _hang_cause(cluster, application, slot, run)):
+        outdated = Status(State.OUTDATED, cause=failed)
+        return delayed_replacement(cluster, slot, run, failed) or outdated
     if cause is None and run.skipped_for:
         reason = Reason.ROLLING_RESTART_FAILED
         return Status(State.READY, reason, run.skipped_for, slot.desired.restart)
@@ -208,6 +211,20 @@ def _replacement_status(
         local = local_host(cluster, application, slot, cause)
         return Status(State.READY, Reason.NO_HOST_FITS, local, cause)
     return delayed_replacement(cluster, slot, run, cause) or Status(State.OUTDATED, cause=cause)
+
+
+def _hang_cause(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Cause | None:
+    """Return a cause if a service was left UNHEALTHY, and another host can now take it."""
+    assignment = slot.assignment
+    if not assignment or not slot.is_left_unhealthy(cluster.now_s) or slot.desired.is_disabled:
+        return None
+    if assignment.restart_attempts:
+        return None  # a standby that cannot start it must not interrupt it again and again
+    cause = Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
+    tried = (run.address, *assignment.unhealthy_hosts)
+    return cause if place(cluster, application, slot, cause, tried) else None
 
 
 def delayed_replacement(
@@ -335,7 +352,8 @@ def host_end_cause(cluster: Cluster, slot: Slot, run: RunRecord) -> Cause:
 def _has_crashed(run: RunRecord) -> bool:
     if run.stop_requested is None:
         return run.phase is Phase.CRASHED
-    return run.stop_requested.strategy == ConciliationStrategy.RUNNING_FAILURE
+    is_conciliated = run.stop_requested.strategy == ConciliationStrategy.RUNNING_FAILURE
+    return is_conciliated or run.is_stopped_for(CauseKind.CRASH)
 
 
 def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
@@ -533,7 +551,8 @@ def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Atte
         for name in (slot.candidates if host is None and failed_hosts else ())
     )
     # A failed health check is not counted, because the check may be wrong. Its host paces those.
-    is_counted = slot.rule.is_restarted and _has_crashed(run) and not run.was_unhealthy
+    was_unhealthy = run.was_unhealthy or run.is_stopped_for(CauseKind.CRASH)
+    is_counted = slot.rule.is_restarted and _has_crashed(run) and not was_unhealthy
     shortest_s = 0.0
     is_repeated = is_retried(slot, cause) or (slot.rule.is_service and slot.is_ready(run))
     if host is None and failed_hosts and not is_late and is_repeated:
