@@ -122,7 +122,7 @@ class Coordinator:
             leadership=self.leadership,
             holders=self.holders,
         )
-        self.losses = HostLosses(shared, membership, on_loss)
+        self.losses = HostLosses(shared, membership, self.absences, on_loss)
         self.last_reports = LastReports(shared, membership, self.losses)
         self.detector = FailureDetector(
             shared, limits, membership, self.leadership, self.losses, self.probes, self.lease

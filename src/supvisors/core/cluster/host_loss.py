@@ -16,6 +16,7 @@ from functools import reduce
 from operator import or_
 from typing import Final
 
+from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.protocol.messages import HostLost, HostRecovered
 from supvisors.core.protocol.outputs import AppendRecord, PublishLoss
@@ -48,9 +49,12 @@ class HostLosses:
         known: the loss records by host name.
     """
 
-    def __init__(self, shared: Shared, membership: Membership, on_loss: LossObserver) -> None:
+    def __init__(
+        self, shared: Shared, membership: Membership, absences: Absences, on_loss: LossObserver
+    ) -> None:
         self._addresses = shared.addresses
         self._membership = membership
+        self._absences = absences
         self._on_loss = on_loss
         self._processes = shared.processes
         self._clock = shared.clock
@@ -212,7 +216,9 @@ class HostLosses:
             self._asked_s = None
             return
         reported = self._reported.get(master.incarnation, NO_ADDRESSES)
-        due = (master.report.unknown & self._gone & (self._loaded | self._lost)) - reported
+        # The master has its own saved states of other hosts, but loads none for an absent one.
+        shown = self._loaded | self._lost | (self._adopted & self._absences.absent)
+        due = (master.report.unknown & self._gone & shown) - reported
         if not due:
             self._asked_s = None
             return
@@ -296,7 +302,7 @@ class HostLosses:
     def _loss_of(self, peer: Address, wall_ns: int) -> HostLost:
         number = peer.heartbeat.number if peer.heartbeat is not None else 0
         infos = self._processes.infos_of(peer)
-        left = peer.has_left
+        left = peer.has_left if peer.heartbeat else self._absences.has_left(peer.name)
         return HostLost(peer.name, peer.incarnation, number, wall_ns, infos, left, peer.secret)
 
     def _apply(self, peer: Address, lost: HostLost) -> None:
