@@ -1,4 +1,4 @@
-"""A move that becomes needless or impossible during a slow stop interrupts no other program."""
+"""An evacuation that becomes needless or impossible during a slow stop is cancelled."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from supvisors.domain.model import ProcessRule, RunningFailureStrategy, Timing
-from tests.support.checker.history import Action
+from tests.support.checker.history import Action, Result
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
@@ -63,4 +63,23 @@ def test_server_stays_on_the_drained_host_while_the_standby_is_down() -> None:
     old, new = (run for run in world.history.runs if run.program == "shop:web")
     assert old.stopping_s > outage.at_s + outage.for_s
     assert new.host == "gamma"
+    assert not outcome.failures, outcome
+
+
+def test_drain_succeeds_if_the_agent_of_the_standby_restarts_at_the_end_of_the_stop() -> None:
+    restart = Fault(128.0, "restart agent", ("gamma",), 5.0)
+    world = replace(SHOP, commands=(DRAIN,), faults=(restart,)).world()
+    outcome = run_world(world)
+
+    assert world.history.commands[0].result is Result.SUCCEEDED
+    assert not outcome.failures, outcome
+
+
+def test_undrain_restarts_a_crashed_server_before_the_worker_has_stopped() -> None:
+    crash = Fault(50.0, "crash", ("beta", "shop:web"))
+    world = replace(SHOP, commands=(DRAIN, UNDRAIN), faults=(crash,)).world()
+    outcome = run_world(world)
+
+    _, restarted = (run for run in world.history.runs if run.program == "shop:web")
+    assert restarted.start_s < UNDRAIN[0] + 10
     assert not outcome.failures, outcome

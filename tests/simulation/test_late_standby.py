@@ -49,3 +49,27 @@ def test_hung_application_tries_a_returning_standby_once(
     assert [host for host, _ in groupby(run.host for run in runs)] == homes
     assert next(run.start_s for run in runs if run.host == "gamma") < RETURN_S + 10
     assert not outcome.failures, outcome
+
+
+@pytest.mark.parametrize(
+    ("rule", "host"),
+    [
+        (replace(WEB, restart_limit=0), "beta"),
+        (
+            replace(WEB, running_failure_strategy=RunningFailureStrategy.RESTART_APPLICATION),
+            "gamma",
+        ),
+    ],
+    ids=["no attempt left for a return", "RESTART_APPLICATION"],
+)
+def test_rule_decides_whether_a_hung_service_moves(rule: ProcessRule, host: str) -> None:
+    faults = (
+        Fault(20.0, "lose power", ("gamma",), RETURN_S - 20.0),
+        Fault(40.0, "hangs", ("shop:web", "beta"), RETURN_S),
+    )
+    world = Scenario(rules={"shop:store": STORE, "shop:web": rule}, faults=faults).world()
+    outcome = run_world(world)
+
+    runs = (run for run in world.history.runs if run.program == "shop:web")
+    assert [run.host for run in runs if run.is_alive(RETURN_S + 20)] == [host]
+    assert not outcome.failures, outcome

@@ -137,11 +137,11 @@ def lasting_hangs(cluster: HistoryView, application: str) -> Iterator[Failure]:
     for slot in cluster.members(application):
         is_vital = cluster.is_colocated(slot) and slot.rule.required
         for run in (run for run in slot.runs if leaves_hung(cluster, slot, run)):
-            strategies = cluster.strategies(slot, run.stopping_s)
-            if is_vital or RunningFailureStrategy.RESTART_APPLICATION in strategies:
-                # The programs before it in the stop order have stopped first.
-                began_s = max(run.start_s, run.stopping_s - cluster.deadlines.recovery_s)
-                yield Failure(slot, run, began_s, is_loss=False)
+            # The programs before it in the stop order have stopped first.
+            began_s = max(run.start_s, run.stopping_s - cluster.deadlines.recovery_s)
+            for strategy in sorted(cluster.strategies(slot, run.stopping_s)):
+                if is_vital or strategy is RunningFailureStrategy.RESTART_APPLICATION:
+                    yield Failure(slot, run, began_s, is_loss=False, strategy=strategy)
 
 
 def leaves_hung(cluster: HistoryView, slot: Slot, run: Run) -> bool:

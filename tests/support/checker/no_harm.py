@@ -11,7 +11,7 @@ from typing import Final
 
 from supvisors.domain.model import RunningFailureStrategy
 from tests.support.checker.causes import Cause, Causes, Kind
-from tests.support.checker.failures import has_worked, is_new_place
+from tests.support.checker.failures import has_worked, is_new_place, lasting_hangs
 from tests.support.checker.history import Ending, Origin, Run, application_of
 from tests.support.checker.report import Property, Report, Violation
 from tests.support.checker.slots import HistoryView, Slot
@@ -63,7 +63,8 @@ def _faults_behind(
     sources = [cause.source for cause in found]
     if any(slow in sources for slow in cluster.history.slow_stops(at_s) if slow.end_s <= at_s):
         return []  # the move began with that stop, which is checked instead
-    failures = (failure for member in members for failure in causes.failures[member])
+    failures = [failure for member in members for failure in causes.failures[member]]
+    failures += lasting_hangs(cluster, slot.application)
     if any(cause.kind is not Kind.APPLICATION_STRATEGY for cause in found) or any(
         failure.run in sources and failure.strategy in _INTERRUPTING for failure in failures
     ):

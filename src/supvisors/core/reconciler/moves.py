@@ -92,7 +92,8 @@ class Moves:
                     continue  # it is retried in place
                 if moved := self._leave_home(failed, run, is_vital=is_vital):
                     return moved
-            if not leaving and (cause := self._evacuation()) and self._slow_programs(cause):
+            cause = None if leaving else self._evacuation()
+            if cause and cause.kind in EVACUATIONS and self._slow_programs(cause):
                 return replace(self._record, cause=cause, leaving=cause)
         cause = (is_down and self._lost_host()) or self._evacuation() or self._job_left_behind()
         return replace(self._record, cause=cause, leaving=None) if cause else None
@@ -100,15 +101,19 @@ class Moves:
     def _leaving(self) -> Cause | None:
         """Return the cause for which the slow programs are stopping, unless the move is cancelled.
 
-        That happens if the host recovers or is undrained, or if the next home is lost.
+        An evacuation is cancelled if the host recovers or is undrained, or the next home is lost.
         """
         cause = self._record.leaving
         if cause is None or any(map(_ties_to_home, self._slots)):
             return None
-        if cause.kind is CauseKind.HOME_FAILED or not any(slot.active_run for slot in self._slots):
+        if cause.kind not in EVACUATIONS:
             return cause
+        if not any(slot.active_run for slot in self._slots):
+            host = self._cluster.host(cause.address)
+            return cause if host.drain or not host.accepts_starts else None
         departure = self._departure()
-        return departure.cause if departure and departure.state is State.OUTDATED else None
+        is_possible = departure is not None and departure.state is State.OUTDATED
+        return cause if is_possible else None
 
     # --- failures of programs --------------------------------------------------------------
 
@@ -186,7 +191,7 @@ class Moves:
         """Return the slow programs that come first in the stop order, while any of them is alive.
 
         They stop before the move begins, so that a failed program is retried in the meantime, and
-        the move can still be cancelled.
+        an evacuation can still be cancelled.
         """
         quick = [s for s in self._slots if s.live_runs and s.stop_wait_s <= SLOW_STOP_S]
         quick += (slot for slot in self._slots if slot.namespec == cause.subject)
@@ -333,7 +338,9 @@ class Moves:
             if slot.desired.is_disabled:
                 return Status(State.READY, Reason.OTHER_DISABLED, slot.namespec, cause)
         hosts = self._unit.choose({slot.namespec: cause for slot, _ in live}).values()
-        is_ready = hosts and all(cluster.host(name).accepts_starts for name in hosts)
+        # A host that is only late delays a move, but does not cancel one that has begun.
+        is_late = not all(cluster.host(name).accepts_starts for name in hosts)
+        is_ready = hosts and (self._record.leaving or not is_late)
         if not is_ready or (cause.kind is CauseKind.MOVE and cause.address not in hosts):
             return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
         delays = filter(None, (delayed_replacement(cluster, s, run, cause) for s, run in live))

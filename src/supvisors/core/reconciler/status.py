@@ -220,8 +220,9 @@ def _hang_cause(
     assignment = slot.assignment
     if not assignment or not slot.is_left_unhealthy(cluster.now_s) or slot.desired.is_disabled:
         return None
-    if assignment.restart_attempts:
-        return None  # a standby that cannot start it must not interrupt it again and again
+    # A standby that cannot start it must neither interrupt it repeatedly nor leave it down.
+    if assignment.restart_attempts or slot.rule.restart_limit == 0:
+        return None
     cause = Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
     tried = (run.address, *assignment.unhealthy_hosts)
     return cause if place(cluster, application, slot, cause, tried) else None
