@@ -197,3 +197,16 @@ def test_changes_nothing_when_the_disk_fills_up_at_any_step(tmp_path: Path) -> N
             assert "No space left" in done.stderr
             assert snapshot(disk.path) == before
         assert pages >= 4, "the key and three files"
+
+
+@pytest.mark.parametrize(("mode", "has_logs"), [(0o755, True), (0o1777, False)])
+def test_the_example_logs_beside_supervisord_unless_other_users_can_write_there(
+    mode: int, has_logs: bool, tmp_path: Path
+) -> None:
+    logs = tmp_path / "logs"
+    logs.mkdir()
+    logs.chmod(mode)
+    conf = write(tmp_path, PLAIN.replace("/log\n", "/logs/supervisord.log\n"))
+    assert init(conf, "--example").returncode == 0
+    for name in ("example_db", "example_web"):
+        assert (f"stdout_logfile = {logs}/{name}.log\n" in conf.read_text()) is has_logs

@@ -43,7 +43,7 @@ from supvisors.cli.setup.supervisor_errors import FACTORY_OPTION, as_problems
 from supvisors.cli.setup.web_setup import certificate_files, web_options
 from supvisors.client import conf_file
 from supvisors.client.errors import CommandError
-from supvisors.config import AddressEntry, ConfigError, ConfigProblem, Settings, locate_in_files
+from supvisors.config import AddressEntry, ConfigError, ConfigProblem, locate_in_files
 from supvisors.config.addresslist import UNNAMED, is_name
 from supvisors.daemon.host_facts import host_facts
 from supvisors.files.exposure import exposed
@@ -213,7 +213,9 @@ class HostSetup:
             options["state_dir"] = self._state_dir()
         if "logfile" not in self.reading.collected.options:
             state_dir = {name: options[name] for name in options.keys() & {"state_dir"}}
-            options["logfile"] = self._logfile(self.key_target(state_dir).settings)
+            settings = self.key_target(state_dir).settings
+            fallback = os.path.join(settings.state_dir or "", f"{SECTION}.log")
+            options["logfile"] = self._logfile(SECTION, owner_of(settings)) or fallback
         return options
 
     def key_target(self, options: Mapping[str, str]) -> KeyTarget:
@@ -310,19 +312,19 @@ class HostSetup:
         writable = (path for path in (usual, *used) if not is_denied(self._supervisord_user, path))
         return usual if self.is_new else next(writable, usual)
 
-    def _logfile(self, settings: Settings) -> str:
-        """Return a path beside supervisord's log if the agent can use it, or one in `state_dir`."""
+    def _logfile(self, program: str, user: Owner | None) -> str:
+        """Return a path beside supervisord's log, or '' if the user cannot safely write it."""
         directory, name = os.path.split(self.reading.logfile)
         # Several supervisords can share a directory, but not a log.
         suffix = ".log" if name == "supervisord.log" else f"-{name}"
-        path = os.path.join(directory, SECTION + suffix)
-        user = owner_of(settings)
+        path = os.path.join(directory, program + suffix)
         if (
-            is_denied(user, directory)
+            not directory
+            or is_denied(user, directory)
             or (os.path.exists(path) and is_denied(user, path, os.W_OK))
             or exposed(directory, {user.uid if user else os.geteuid()}, to_groups=False)
         ):
-            return os.path.join(settings.state_dir or "", f"{SECTION}.log")
+            return ""
         return path
 
     def _example_lines(self) -> list[str]:
@@ -337,6 +339,8 @@ class HostSetup:
             command = shlex.join([sys.executable, "-I", example_app.__file__, role])
             lines += ["", f"[program:{name}]", f"command = {_escape(command)}"]
             lines += ["autostart = false", "autorestart = false", "redirect_stderr = true"]
+            if logfile := self._logfile(name, self._supervisord_user):
+                lines += [f"stdout_logfile = {_escape(logfile)}"]
             lines += example_app.RULE_OPTIONS[role]
         return lines
 
