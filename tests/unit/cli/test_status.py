@@ -107,6 +107,7 @@ def test_an_empty_status_shows_only_the_state_line() -> None:
         plans=[],
         intents=[],
         warnings=[],
+        warning_details=[],
     )
     assert shown(nothing) == ["Supvisors  Down  INITIALIZATION  no master"]
 
@@ -135,7 +136,7 @@ def test_application_with_only_a_minor_failure_is_shown_as_minor() -> None:
 
 
 def test_control_characters_and_markup_in_names_are_shown_literally() -> None:
-    status = changed(warnings=["\x1b[2J"])
+    status = changed(warnings=["\x1b[2J"], warning_details=[{"subject": ""}])
     status["addresses"][1]["address_name"] = "[bold]x\x1b"
     lines = shown(status)
     assert lines[-1] == "warning: \N{SYMBOL FOR ESCAPE}[2J"
@@ -196,3 +197,14 @@ def test_only_late_and_unhealthy_match_failed(state: str, count: int) -> None:
     part = select(with_health(alpha=state), (), (), failed=True)
     assert sum(body["process_name"] == "camera" for body in part["processes"]) == count
     assert len(part["health"]) == count
+
+
+def test_a_warning_that_several_hosts_report_is_shown_once() -> None:
+    status = changed(
+        warnings=["at beta: reverted", "at beta: disk full", "at gamma: reverted", "reverted"],
+        warning_details=[{"subject": f"host:{n}"} for n in ("beta", "beta", "gamma", "alpha")],
+    )
+    assert [line for line in shown(status) if line.startswith("warning")] == [
+        "warning: at alpha, beta, gamma: reverted",
+        "warning: at beta: disk full",
+    ]

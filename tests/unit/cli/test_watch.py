@@ -23,7 +23,8 @@ BEFORE = "\x1b[?1049l"
 def status_with(*warnings: str) -> Any:
     """Return a status whose timestamps are small enough for XML-RPC."""
     addresses = [{**body, "remote_time": 7, "local_time": 7} for body in STATUS["addresses"]]
-    return changed(addresses=addresses, copies={}, warnings=list(warnings))
+    details = changed()["warning_details"][: len(warnings)]
+    return changed(addresses=addresses, copies={}, warnings=list(warnings), warning_details=details)
 
 
 class Terminal:

@@ -181,7 +181,7 @@ def status(
         if as_json:
             print(json.dumps(found, indent=2))
         else:
-            print(*(map(printable, found["warnings"] or [NO_WARNINGS_TEXT])), sep="\n")
+            print(*(map(printable, _warning_lines(found) or [NO_WARNINGS_TEXT])), sep="\n")
     return FAILURE if check and found["warnings"] else SUCCESS
 
 
@@ -308,8 +308,22 @@ def _print_footer(console: Console, found: StatusBody) -> None:
         console.print(Text(f"note: {printable(note)}", QUIET))
     for title in summaries:
         console.print(Text(f"problem: {printable(title)}", BAD))
-    for warning in found["warnings"]:
+    for warning in _warning_lines(found):
         console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
+
+
+def _warning_lines(found: StatusBody) -> list[str]:
+    """Return the warnings, with a single line for one that several hosts report."""
+    groups: dict[tuple[str, str], dict[str, str]] = {}
+    for text, details in zip(found["warnings"], found["warning_details"], strict=True):
+        kind, _, name = details["subject"].partition(":")
+        host = name if kind == "host" else ""
+        groups.setdefault((kind, text.removeprefix(f"at {host}: ")), {})[host] = text
+    lines = []
+    for (_, shared), texts in groups.items():
+        merged = f"at {', '.join(sorted(texts))}: {shared}"
+        lines += [merged] if len(texts) > 1 else list(texts.values())
+    return lines
 
 
 def _level_text(level: str) -> Text:
