@@ -24,6 +24,8 @@ from supvisors.agent.tap_frames import DoneFrame, HelloFrame
 from supvisors.api.results import CheckBody, FindingBody, RereadBody, VersionsBody
 from supvisors.config import ConfigProblem
 from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
+from supvisors.domain.sections import RULE_OPTIONS
+from supvisors.text.unknown_names import intended_name
 
 #: This must be shorter than the caller's timeout.
 _CHECK_TIMEOUT_S: Final = CHECK_TIMEOUT_S - 3
@@ -84,6 +86,10 @@ class HostMaintenance:
             notes.append(
                 f"the agent still uses the previous value of {', '.join(ours)}. Hint: {hint}"
             )
+        for option, header in read.get("option_names", {}).items():
+            if intended := intended_name(option, RULE_OPTIONS):
+                hint = f"if you meant {intended}, correct the spelling"
+                notes.append(f"warning: [{header}] {option} is unknown and ignored. Hint: {hint}")
         rules = "" if self._is_member else read["rules"]  # they would be ignored
         return msgspec.convert({**read, "notes": notes, "rules": rules}, RereadBody)
 

@@ -431,9 +431,14 @@ def _shield_interpreter(options: Any, groups: list[Any]) -> None:
 
 def _read_rule_options(options: Any, parser: Any, groups: list[Any]) -> None:
     options.supvisors_sections = {}
+    options.supvisors_option_names = {}
     if loads_plugin(parser):
         attach_sections(options, parser, groups, PYTHON_COMMAND)
         options.supvisors_sections = {group.name: sections_of(group) for group in groups}
+        # One section for each name is enough for the agent to report a misspelling.
+        for header in parser.sections():
+            if header.startswith(("group:", "program:")):
+                options.supvisors_option_names |= dict.fromkeys(parser.options(header), header)
 
 
 def _final_uid(options: Any) -> int:

@@ -118,6 +118,7 @@ class GroupUpdate:
             "unfinished": self._state == "unfinished",
             "digest": self._digest(changes),
             "rules": json.dumps(self._supervisord.options.supvisors_sections),
+            "option_names": self._supervisord.options.supvisors_option_names,
             "spared": [each.name for each in found if each.has_agent],
             "options": self._supervisord.options.supvisors.effective,
         }
@@ -182,7 +183,7 @@ class GroupUpdate:
             "update_reverted",
             f"{subject} was reverted, so the configuration files differ from the running "
             "definitions. A restart of supervisord would load the files",
-            "restore the files, or correct them and run 'supvisors cluster update'",
+            "restore or correct the files, and then run 'supvisors cluster update'",
         )
 
     # --- the files -------------------------------------------------------------------------

@@ -71,6 +71,7 @@ def test_one_host_rereads_checks_and_updates_the_whole_cluster(hosts: LiveCluste
         a_change_after_the_preview_is_rejected,
         the_hosts_are_updated_in_turn,
         a_member_cannot_update_other_hosts,
+        the_preview_reports_a_misspelled_rule_option,
         the_agent_is_not_updated,
         a_failing_program_stops_the_update,
         a_crash_loop_stops_the_update_and_its_retry,
@@ -192,6 +193,14 @@ def a_member_cannot_update_other_hosts(hosts: LiveCluster) -> None:
     # In a mesh the other hosts reject the request. Otherwise beta cannot even send it to them.
     is_mesh = "cluster = mesh" in hosts.options
     assert ("only from the directors" if is_mesh else "beta is not allowed to send") in output
+
+
+def the_preview_reports_a_misspelled_rule_option(hosts: LiveCluster) -> None:
+    usual = shop("stopwaitsecs = 9")
+    write(hosts, f"{usual}{MAIL}failovr = together\n", "alpha")
+    preview = run_command(hosts, partial(fleet.update, dry_run=True))
+    assert_mentions(preview, "[program:mail] failovr", "if you meant failover")
+    write(hosts, usual, "alpha")
 
 
 def the_agent_is_not_updated(hosts: LiveCluster) -> None:

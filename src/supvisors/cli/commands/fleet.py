@@ -184,7 +184,7 @@ def _update_error(outcome: Outcome) -> CommandError:
         facts.append(f"was reverted on {all_hosts.names(outcome.reverted)}")
         fix = (
             "your files, code and data were not reverted, so a restart of supervisord would load "
-            "the failed release. Restore the files, or correct them and repeat the update"
+            "the failed release. Restore or correct the files, and then repeat the update"
         )
     if outcome.left:
         facts.append(f"was not started on {all_hosts.names(outcome.left)}")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Iterator
 
 from supvisors.cli.setup.places import problem_at
 from supvisors.cli.setup.supervisor_conf import ParsedConf
 from supvisors.config import ConfigProblem
 from supvisors.domain.sections import RULE_OPTIONS
+from supvisors.text.unknown_names import intended_name
 
 
 def ignored_option_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
@@ -21,6 +21,6 @@ def ignored_option_warnings(reading: ParsedConf) -> Iterator[ConfigProblem]:
                 problem = "this option is ignored, because its group has no failover option"
                 hint = "Set failover in [group:…], or in the section of a program without a group"
                 yield problem_at(reading, header, option, problem, hint)
-            elif near := set(difflib.get_close_matches(option, RULE_OPTIONS, 1, 0.8)) - {option}:
-                hint = f"If you meant {near.pop()}, correct the spelling"
+            elif intended := intended_name(option, RULE_OPTIONS):
+                hint = f"If you meant {intended}, correct the spelling"
                 yield problem_at(reading, header, option, "this option is unknown", hint)
