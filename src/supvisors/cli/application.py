@@ -223,7 +223,7 @@ def _fail(text: str, status: int = FAILURE) -> int:
 def _usage_error_message(error: typer.TyperException) -> str:
     context = getattr(error, "ctx", None)
     command = context.command_path if context else "supvisors"
-    message = error.format_message().strip()
+    message = error.format_message().strip().removeprefix("Invalid value: ")
     return f"{message}{'' if message.endswith(('.', '?')) else '.'} See '{command} --help'"
 
 

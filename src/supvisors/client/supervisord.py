@@ -362,4 +362,5 @@ def unreachable(error: OSError, server: Server) -> CommandError:
     problem = f"cannot connect to supervisord at {server.url} ({why})"
     if not server.file:
         return CommandError(problem, "check the URL, and that supervisord is running there")
-    return CommandError(problem, f"start it with 'supervisord -c {server.file}'")
+    hint = f"start its service, or run 'supervisord -c {server.file}' if it has none"
+    return CommandError(problem, hint)

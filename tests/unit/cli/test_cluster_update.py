@@ -271,3 +271,15 @@ def test_update_shows_what_each_host_is_waiting_for(
     with serving(stub, tmp_path) as conf, redirect_stderr(errors):
         assert update(yes=True, timeout_s=5, healthy_time_s=0, as_json=True, conf=conf) == 0
     assert json.loads(capsys.readouterr().out)["updated"] == ["alpha"]
+
+
+def test_progress_does_not_wait_for_a_removed_group_to_stay_up(
+    tmp_path: Path, capsys: Capture
+) -> None:
+    stub = cluster_stub(
+        ["a"],
+        reread_configuration={**READING, "digest": "a", "removed": ["old"]},
+        get_update={**DONE, "digest": "a", "done": ["old", "shop"], "healthy_s": 0.0},
+    )
+    result = run_update(stub, tmp_path, capsys, timeout_s=0, healthy_time_s=0.01)
+    assert "waiting for shop to stay up" in result["failed"]["a"]

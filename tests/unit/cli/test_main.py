@@ -144,7 +144,7 @@ def test_the_console_script_matches_the_module_entry_point() -> None:
         (["absent"], ["HOST", "See 'supvisors absent --help'"]),
         (["why"], ["NAME", "See 'supvisors why --help'"]),
         (["rules", "x"], ["'x'", "See 'supvisors rules --help'"]),
-        (["status", "--plans", "--check"], ["--plans cannot be combined with --check"]),
+        (["status", "--plans", "--check"], ["supvisors: --plans cannot be combined with --check"]),
         (["status", "--plans", "--conflicts"], ["--plans cannot be combined with --conflicts"]),
     ],
 )

@@ -138,7 +138,9 @@ def test_explains_a_server_name_that_does_not_resolve() -> None:
 def test_suggests_starting_supervisord_when_nothing_listens(tmp_path: Path) -> None:
     for url in (f"unix://{tmp_path}/no.sock", f"http://127.0.0.1:{free_port()}"):
         assert why(url).startswith(f"cannot connect to supervisord at {url} (")
-        assert why(url).endswith("start it with 'supervisord -c some.conf'")
+        assert why(url).endswith(
+            "start its service, or run 'supervisord -c some.conf' if it has none"
+        )
 
 
 def test_explains_a_socket_without_access_permission() -> None:

@@ -305,7 +305,8 @@ class Rollout:
         if report["starting"]:
             return all_hosts.names(report["starting"])
         if 0 <= report["healthy_s"] < healthy_time_s:
-            return f"{all_hosts.names(report['done'])} to stay up for {healthy_time_s:g} s"
+            kept = [each for each in report["done"] if each not in self.readings[name]["removed"]]
+            return f"{all_hosts.names(kept) or 'its programs'} to stay up for {healthy_time_s:g} s"
         try:
             return next(filter(None, (self._pending_start(name, n) for n in report["down"])), "")
         except CommandError as error:

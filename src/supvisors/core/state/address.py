@@ -30,7 +30,7 @@ class AddressTrigger(Enum):
     CHECK_FAILED = "its process list was not received in time"
     ABSENT = "no heartbeat arrived during startup"
     SILENT_FOR_MASTER = "the master cannot reach it either"
-    NOT_EXPECTED = "it was shut down on purpose, so the cluster does not wait for it"
+    NOT_EXPECTED = "it is new or was shut down on purpose, so the cluster does not wait for it"
     INACTIVE = "heartbeat timed out and no other host can reach it"
     DIED = "its supervisord is dead and no host can reach its agent"
     LEFT = "its supervisord was shut down"
