@@ -5,7 +5,7 @@ The exceptions are the test command itself, and examples/shop.conf, which test_t
 
 from __future__ import annotations
 
-import ast
+import json
 import re
 from pathlib import Path
 
@@ -69,4 +69,4 @@ def test_readme_leads_from_a_checkout_to_a_failover_and_its_events(tmp_path: Pat
         for command in (with_package, with_demo):
             lines = run_until(alpha, command, "gamma").splitlines()
             header, body = next(line for line in lines if "gamma" in line).split(" ", 1)
-            assert (header, ast.literal_eval(body)["statename"]) == ("address", "RUNNING")
+            assert (header, json.loads(body)["statename"]) == ("address", "RUNNING")
