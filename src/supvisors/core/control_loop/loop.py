@@ -469,6 +469,8 @@ class ControlLoop:
             self._write(group, before, outcome.slot.assignment)
         self._confirm_standings(name, chain(removed, (slot.key for slot in application.slots)))
         group.sample_sizes = moved
+        if application.record.leaving and not result.record.leaving:
+            self.mark_application(name)  # the move may have ended after the statuses were derived
         if moved or group.dirty:
             self._enqueue(name)
         self._update_activities(name, application)

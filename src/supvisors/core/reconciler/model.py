@@ -304,6 +304,11 @@ class Slot:
         is_same = run and (run.incarnation, run.run_id) == (record.incarnation, record.run_id)
         return run if is_same else None
 
+    @property
+    def is_excluded_replica(self) -> bool:
+        """Whether it is a replica that the application does not count on, as after `autostart`."""
+        return bool(self.replica) and not self.candidates
+
     def is_left_unhealthy(self, now_s: float) -> bool:
         """Return whether the program is UNHEALTHY on a host that has given up on restarting it."""
         reported = self.active_run and self.reported(self.active_run)

@@ -100,7 +100,8 @@ def _stops_application(application: Application, outcome: Outcome, run: RunRecor
         return False
     if _is_running_failure(slot, run):
         return (
-            status.reason in (Reason.CRASHED, Reason.HOST_LOST)
+            not slot.is_excluded_replica
+            and status.reason in (Reason.CRASHED, Reason.HOST_LOST)
             and rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION
         )
     return (

@@ -270,7 +270,9 @@ def relocation_cause(
         return None
     if is_moved_away(slot, run):
         return slot.desired.move
-    if (drain := drain_of(cluster, run)) is not None:
+    # A drained host would restart a service forever, so even one that was started by hand leaves.
+    may_leave = slot.rule.is_service and (slot.rule.required or not application.rule.is_colocated)
+    if drain := drain_of(cluster, run, is_failing=may_leave and run.failures > 0):
         return drain
     host = cluster.host(run.address)
     if host.is_abandoned and slot.rule.is_restarted:
@@ -278,15 +280,15 @@ def relocation_cause(
     return None
 
 
-def drain_of(cluster: Cluster, run: RunRecord) -> Cause | None:
+def drain_of(cluster: Cluster, run: RunRecord, *, is_failing: bool = False) -> Cause | None:
     """Return the drain command that requires a run to leave its host, or None.
 
-    A run that was started by hand after the drain may stay.
+    A run that was started by hand after the drain may stay, unless it `is_failing`.
     """
     drain = cluster.host(run.address).drain
     if drain is not None and drain.kind is CauseKind.RESTORED_DRAIN:
         return None  # a restore never restarts a program
-    is_manual = run.cause.kind is CauseKind.MANUAL_START
+    is_manual = run.cause.kind is CauseKind.MANUAL_START and not is_failing
     return None if drain and is_manual and run.cause.timestamp > drain.timestamp else drain
 
 
@@ -407,7 +409,7 @@ def _restarts_application(
     # After a shutdown or with `apart`, a program that fits nowhere waits and disturbs no other.
     waits = attempt.host is None and (failed is Reason.HOST_SHUT_DOWN or slot.rule.apart)
     is_due = run.round == application.record.round and not cluster.predates_rules(run)
-    return failed is not None and is_due and not waits
+    return failed is not None and is_due and not waits and not slot.is_excluded_replica
 
 
 def is_retried(slot: Slot, cause: Cause) -> bool:
