@@ -37,7 +37,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
     ("world", "seed"),
     [
         ("mesh", 14062),
-        *(("nats", seed) for seed in (31000, 31174, 31177)),
+        *(("nats", seed) for seed in (31000, 31030, 31174, 31177)),
         *(
             ("star", seed)
             for seed in (14002, 23126, 25018, 25043, 25098, 31043, 31062, 31123, 31176)

@@ -500,7 +500,9 @@ def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt, local: str)
         return Status(State.ABSENT, Reason.HOST_DRAINED, host)
     if attempt.failed_hosts:
         return Status(State.FAILED, Reason.START_FAILED, attempt.failed_hosts[-1])
-    if attempt.cause.kind is CauseKind.HOST_SHUT_DOWN:
+    is_late = cluster.host(host).state is HostState.LATE
+    has_returned = is_late and slot.run is not None and _is_rebooted(cluster, slot.run)
+    if attempt.cause.kind is CauseKind.HOST_SHUT_DOWN and not has_returned:
         return Status(State.FAILED, Reason.HOST_SHUT_DOWN, host)
     return Status(State.UNSCHEDULABLE, Reason.NO_HOST_FITS, local)
 
