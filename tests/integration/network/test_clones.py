@@ -85,6 +85,8 @@ def test_clone_is_rejected_even_while_the_agents_restart(
             original.ctl("start", "supvisors")
             hosts.wait_operation()
             director = hosts.by_name["alpha"].rpc().supvisors
+            # A member can be in OPERATION before its director has its process list.
+            wait_for(lambda: director.get_address_info(name)["statename"] == "RUNNING", hosts.logs)
             with pytest.raises(Fault, match="still running"):
                 director.replace_address(name)
             assert db_pid(original) == pid

@@ -17,7 +17,11 @@ from tests.support.ui.browser import SMALL_TARGETS, Tab, profile
 from tests.support.ui.shop import Shop
 from tests.support.ui.showcase import showcase
 
-pytestmark = [pytest.mark.needs("chromium", "npm"), pytest.mark.long("live-long")]
+pytestmark = [
+    pytest.mark.needs("chromium", "npm"),
+    pytest.mark.long("live-long"),
+    pytest.mark.saturates,
+]
 
 LINKS = {
     "overview": "overview",
