@@ -67,6 +67,7 @@ def apply_large_file(hosts: LiveCluster, caller: str) -> Any:
 
 
 @pytest.mark.long("live-long")
+@pytest.mark.saturates
 @pytest.mark.parametrize("topology", ["mesh", "star", "nats"])
 def test_applied_rules_reach_every_host_and_survive_failures(tmp_path: Path, topology: str) -> None:
     with in_topology(tmp_path, topology, programs({"station": ("radio",)})) as hosts:

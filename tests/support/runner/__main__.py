@@ -33,10 +33,10 @@ PYTEST_OPTIONS = {
     "timed": f"--numprocesses {2 * CORES + 1} --dist loadfile --no-loadscope-reorder",
     "cpu": f"--numprocesses {CORES} --dist worksteal --timeout 1800",
 }
-#: The timed tests of the long targets spend even more of their time waiting.
+#: A long target begins with the files that have the most tests, because those take longest.
 LONG_PYTEST_OPTIONS = {
     **PYTEST_OPTIONS,
-    "timed": f"--numprocesses {3 * CORES + 1} --dist loadfile",
+    "timed": f"--numprocesses {2 * CORES + 1} --dist loadfile",
     "load": f"--numprocesses {CORES} --dist loadfile",
 }
 LOWEST_PRIORITY = ("nice", "-n", "19")
