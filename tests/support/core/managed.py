@@ -84,6 +84,7 @@ class ManagedCluster(Stage):
         waits: whether to leave the election to the test, which then calls `meet`.
         directors: the hosts that can become master; empty for all.
         started: the saved state with which the agent starts.
+        is_batched: as in a real agent, the control loop runs at the wake-up after an event.
 
     Attributes:
         answers: the states that follow a start instead of STARTING and RUNNING, by namespec or by
@@ -106,6 +107,7 @@ class ManagedCluster(Stage):
         waits: bool = False,
         directors: Sequence[str] = (),
         started: Started | None = None,
+        is_batched: bool = False,
     ) -> None:
         self.books: dict[str, RuleBook] = {}
         ranked = {name.partition(":")[0]: ApplicationRule(1) for name in rules}
@@ -121,7 +123,9 @@ class ManagedCluster(Stage):
         }
         heartbeat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, reachable=(LOCAL,))
         actors = {name: Peer(name, heartbeat, self.taps[name]) for name in peers}
-        options = CoreOptions(PeerLimits(), quorum, directors, policy or Policy())
+        options = CoreOptions(
+            PeerLimits(), quorum, directors, policy or Policy(), is_batched=is_batched
+        )
         core = Core(
             (LOCAL, *peers),
             LOCAL,

@@ -12,10 +12,11 @@ from supvisors.core.protocol.messages import Request
 from supvisors.core.protocol.outputs import Publish
 from supvisors.domain.model import ApplicationStatus, ExitFacts, HealthLevel, ProcessRule
 from supvisors.domain.model import ProcessState as S
-from supvisors.domain.runs import CheckOutcome
+from supvisors.domain.runs import CheckOutcome, Phase
 from tests.support.core.alarms import Watched, watched
 from tests.support.core.executing import ExecutingCluster
 from tests.support.core.health import CHECKED, DB, MOVING, REQUIRED, WEB, agreed
+from tests.support.core.managed import ManagedCluster, ranks
 from tests.support.core.readiness import checked
 from tests.support.core.shop import Shop
 
@@ -102,6 +103,34 @@ def test_crash_from_which_a_service_has_recovered_raises_no_later_alarm(action: 
     alarms.seconds(8)
     assert assess_health(alarms.cluster.view("beta")).applications["shop"] == "Progressing"
     assert alarms.states() == []
+
+
+def test_stop_for_an_update_is_no_outage_before_the_control_loop_has_evaluated_it() -> None:
+    cluster = ManagedCluster(ranks(db=1, web=2), is_batched=True)
+    cluster.execute_all()
+    assert cluster.where(WEB) == ("alpha",)
+    tap = cluster.taps["alpha"]
+    tap.runs.programs.end(tap.runs.programs.get(WEB), Phase.STOPPED_BY_UPDATE)
+    for state in (S.STOPPING, S.STOPPED):
+        change = tap.change("shop", "web", state, wall_ns=tap.wall_ns() + tap.seq)
+        cluster.core.handle(cluster.now, change)  # without the wake-up that follows
+    assert assess_health(cluster.core.view()).applications["shop"] in ("Healthy", "Progressing")
+
+
+@pytest.mark.parametrize(("is_required", "level"), [(True, "Down"), (False, "Degraded")])
+def test_release_that_crashes_at_its_start_is_down_while_supervisor_retries(
+    is_required: bool, level: str
+) -> None:
+    cluster = ManagedCluster({DB: REQUIRED, WEB: replace(MOVING, required=is_required)})
+    cluster.execute_all()
+    cluster.answers[WEB] = (S.STARTING,)
+    cluster.update("gamma", ["db", "web"])
+    cluster.run_for(2)
+    seen = [assess_health(cluster.core.view()).applications["shop"]]
+    for state in (S.BACKOFF, S.STARTING, S.RUNNING):
+        cluster.report_states(WEB, "gamma", state)
+        seen.append(assess_health(cluster.core.view()).applications["shop"])
+    assert seen == ["Progressing", level, level, "Healthy"]
 
 
 def test_alarm_waits_for_the_masters_table_only_for_a_limited_time() -> None:

@@ -187,7 +187,9 @@ class ProcessDiagnosis:
             run = outcome.slot.active_run
             if run is not None and run.address == address.name:
                 reported = outcome.slot.reported(run)
-                is_repair = run.cause.kind in _AFTER_OUTAGES and not outcome.slot.is_ready(run)
+                has_crashed = (process, address) in self._processes.crashes
+                was_down = has_crashed or run.cause.kind in _AFTER_OUTAGES
+                is_repair = was_down and not outcome.slot.is_ready(run)
                 has_failed = reported is not None and reported.failures > 0
                 return is_repair or has_failed or _follows_crash(info, process.rule)
         return False
@@ -583,6 +585,9 @@ class ProcessDiagnosis:
             return (f"{held.wanted} by an operator on {held.by}", fix) if is_needed else None
 
         info = process.infos[address]
+        # The outcomes lag behind the event of a stop, so they may not show yet that it is planned.
+        is_stopped = process.status.state is ProcessState.STOPPED and self._views.is_current
+        is_needed &= not (is_stopped and any(each.slot.active_run for each in outcomes))
         reported = f"{history.why(info)}, on {address.name}"
         # Hosts that its rule does not allow may still have it, so that it is still listed.
         was_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
