@@ -71,8 +71,8 @@ class PlanBody(TypedDict):
     """A plan in progress: a sequence of starts and stops that the master is executing.
 
     `cause` is the kind of command or event, such as `stop_process`, `drain` or `host_lost`, and
-    `address` is the host that it names, or empty. `waits` repeats the readiness checks and the
-    requirements that `why` lists after the cause.
+    `address` is the host that it names, or empty. `waits` repeats the readiness checks,
+    requirements and self-fencing that `why` lists after the cause.
     """
 
     plan_id: str

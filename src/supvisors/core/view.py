@@ -66,7 +66,7 @@ class PlanStatus:
         waiting: the namespecs that are still waiting to start or stop.
         active: the namespecs that are starting or stopping.
         cause, address: the `kind` and `address` of its `Cause`.
-        waits: the readiness checks and requirements that it waits for. `why` includes them.
+        waits: the checks, requirements and self-fencing that it waits for. `why` includes them.
     """
 
     plan_id: str

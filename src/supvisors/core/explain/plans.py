@@ -206,13 +206,15 @@ def _status(plan: _Plan, describe_entry: Callable[[str], str]) -> PlanStatus:
 
 
 def _waits(plan: _Plan, describe_entry: Callable[[str], str]) -> Iterator[str]:
-    """Yield the readiness checks and the entries of `requires` that a plan is waiting for."""
+    """Yield the readiness checks, entries of `requires` and self-fencing that a plan waits for."""
     for key in sorted(plan.slots):
         slot = plan.slots[key].slot
         status = plan.slots[key].status
         name = replica_name(slot.namespec, slot.replica) if slot.replica else slot.namespec
         if status.reason is Reason.REQUIREMENT:
             yield f"{name} requires {status.subject}, which {describe_entry(status.subject)}"
+        elif status.reason is Reason.FENCING:
+            yield f"{name} waits until self-fencing has stopped it on {status.subject}"
         elif status.state is State.STARTING and (check := texts.awaited_check(slot)):
             yield f"{name} waits for {check}"
 

@@ -76,3 +76,11 @@ def test_stopwaitsecs_counts_only_on_a_host_without_a_guard_even_for_a_pending_r
     assert isinstance(assignment, Assignment)
     assert assignment.run.address == "beta"
     assert assignment.run.fence_wait_s == pytest.approx(wait_s)
+
+
+def test_plan_shows_that_a_failover_waits_for_self_fencing() -> None:
+    cluster = ManagedCluster({WEB: replace(RULE, start_sequence=1)})
+    cluster.run_for(2)
+    cluster.lose("beta")
+    (plan,) = cluster.core.view().plans
+    assert plan.why.endswith("shop:web waits until self-fencing has stopped it on beta")
