@@ -171,12 +171,15 @@ def try_loss(view: ClusterView, snapshot: SnapshotSource, host: str) -> DryRunOu
     simulation = _Simulation(cluster, [_without(only_there, each) for each in applications])
     before = cluster.host(host)
     simulation.hosts[host] = Host(HostState.LOST, before.incarnation, node=before.node)
+    fenced: dict[tuple[float, int], list[str]] = {}
+    for slot in simulation.managed_slots():
+        for run in slot.live_runs:
+            if run.self_fence_s and run.address == host and not slot.replica:
+                fenced.setdefault((run.fence_wait_s, run.self_fence_s), []).append(slot.namespec)
     delays = [
-        f"{slot.namespec}: a failover would take about {run.fence_wait_s:.0f} s, until this copy "
-        f"has certainly stopped, because self_fence is {run.self_fence_s} s"
-        for slot in simulation.managed_slots()
-        for run in slot.live_runs
-        if run.self_fence_s and run.address == host and not slot.replica
+        f"{', '.join(names)}: a failover would take about {wait_s:.0f} s, until each old copy "
+        f"has certainly stopped, because self_fence is {self_fence_s} s"
+        for (wait_s, self_fence_s), names in fenced.items()
     ]
     outcome = simulation.run(is_affected)
     down = {*outcome.down, *(only_there - simulation.running())}

@@ -150,6 +150,17 @@ def test_host_loss_dry_run_predicts_the_failover_of_a_self_fenced_program_on_any
     assert f"about {(20 + run.stop_wait_s) * 4 / 3:.0f} s" in outcome.notes[0]
 
 
+def test_host_loss_dry_run_has_one_note_for_programs_with_the_same_self_fence() -> None:
+    text = (CASES / "self_fence_host_lost.txt").read_text().partition("--- expected ---")[0]
+    dump = read_dump(text[text.index("[cluster]") :])
+    slot = dump.applications[0].slots[0]
+    assert slot.run is not None
+    both = replace(dump.applications[0], slots=(slot, replace(slot, namespec="shop:worker")))
+    view = ManagedCluster({}).core.view()
+    (note,) = try_loss(view, lambda _: (dump.cluster, [both]), slot.run.address).notes
+    assert note.startswith(f"{slot.namespec}, shop:worker: a failover would take")
+
+
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_dry_run_never_crashes_during_a_simulated_fault_storm(seed: int) -> None:
     chance = random.Random(seed)
