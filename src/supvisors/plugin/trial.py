@@ -61,6 +61,13 @@ def _run_time_s(hooks: ProcessHooks) -> float:
     return float(hooks.process.laststop - hooks.process.laststart)
 
 
+def _without_repeats(output: str) -> str:
+    """Return the output of the last attempt to start, if all attempts wrote the same lines."""
+    lines = output.split("\n")
+    periods = (n for n in range(1, len(lines) // 2 + 1) if lines[n:] == lines[:-n])
+    return "\n".join(lines[-next(periods, len(lines)) :])
+
+
 class Trial:
     """Records the first failure of a new process, which a quick restart could otherwise hide.
 
@@ -161,4 +168,4 @@ class Trial:
             with suppress(OSError):
                 text = log.read(OUTPUT_BYTES_MAX, offset, 0).text.strip("\n")
                 texts.append(text.split("\n", 1)[-1] if offset > start else text)
-        return "\n".join(filter(None, texts))
+        return "\n".join(map(_without_repeats, filter(None, texts)))

@@ -291,3 +291,11 @@ def test_an_update_stops_no_program_whose_requirement_is_down(tmp_path: Path) ->
         shop.write(web="v2")
         assert_mentions(shop.update("--timeout", "2", status=1), "nothing was updated", "shop:db")
         assert shop.journal() == []
+
+
+def test_the_output_of_repeated_failed_starts_is_shown_once(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=1) as shop:
+        plain = section("plain", "broken").replace("startsecs = 0", "startsecs = 9")
+        shop.write(other=f"{plain}startretries = 1")
+        assert shop.update(status=1).count("ImportError: payments") == 1
+        assert shop.journal() == ["start plain broken alpha"] * 2
