@@ -183,6 +183,7 @@ class RulesSource:
             checked,
             record=replace(checked.record, applied_ns=self.stored.applied_ns),
             kinds={f"{g}:{name}": kind for g in changed for name, kind in changed[g].items()},
+            deleted=frozenset(sections.groups).difference(*written.values()),
         )
 
     def source_of(self, application: str) -> str:

@@ -106,3 +106,11 @@ def test_a_job_does_not_run_while_it_is_removed(hosts: LiveCluster, tmp_path: Pa
     write(hosts, shop("db", "report", job=""))
     update(hosts)
     wait_for(lambda: starts(tmp_path, "report"), hosts.logs)
+
+
+def test_only_a_group_that_remains_is_warned_to_lose_its_rules(hosts: LiveCluster) -> None:
+    write(hosts, program("web") + program("mail"))
+    write(hosts, program("web") + program("mail") + program("gone"), "alpha", "beta")
+    update(hosts)
+    write(hosts, program("web").replace("failover = spread", ""), "alpha", "beta")
+    assert "including failover: mail, web\n" in update(hosts), "the member gamma still has mail"

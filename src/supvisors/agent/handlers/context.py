@@ -88,6 +88,7 @@ class CheckedRules:
         changes: the differences from the active rules, as messages.
         replaces: the timestamp of the stored rules of which `record` keeps a part.
         kinds: for an update, the future processes of the groups whose rules change, by namespec.
+        deleted: for an update, the groups that the directors' files no longer define.
     """
 
     record: RulesRecord
@@ -97,6 +98,7 @@ class CheckedRules:
     warnings: list[str]
     replaces: int | None = None
     kinds: Mapping[str, ProgramKind] | None = None
+    deleted: frozenset[str] = frozenset()
 
 
 class RulesChecker(Protocol):

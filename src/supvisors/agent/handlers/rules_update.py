@@ -90,7 +90,7 @@ def _apply(
         previous_digest=checked.previous_digest,
         changes=checked.changes,
         moves=describe_moves(checked.rules, kinds),
-        warnings=[*checked.warnings, *_effects(context, checked.rules, kinds)],
+        warnings=[*checked.warnings, *_effects(context, checked.rules, kinds, checked.deleted)],
         hosts={},
     )
     if dry_run:
@@ -124,7 +124,9 @@ def _hosts(context: CommandContext, checked: CheckedRules) -> dict[str, str]:
     return hosts
 
 
-def _effects(context: CommandContext, new: RuleBook, planned: Iterable[str]) -> Iterator[str]:
+def _effects(
+    context: CommandContext, new: RuleBook, planned: Iterable[str], deleted: frozenset[str]
+) -> Iterator[str]:
     """Yield warnings about the effects of new rules on the programs that the hosts have now."""
     view = context.view
     held = _held(view)
@@ -156,7 +158,9 @@ def _effects(context: CommandContext, new: RuleBook, planned: Iterable[str]) -> 
             f"the rules and run: {_keep_command(view, new, group, statuses)}"
         )
     groups = {status.application_name for status in view.processes}
-    managed = filter(context.rules.is_managed, groups)
+    # The files of members are not known here, so their groups may remain.
+    kept = {e.info.group for e in view.infos if view.directors and e.address not in view.directors}
+    managed = filter(context.rules.is_managed, (groups - deleted) | kept)
     if removed := sorted(group for group in managed if not new.is_managed(group)):
         yield f"these applications lose their rules, including failover: {_names(removed)}"
     if unknown := sorted(set(new.applications) - groups - {n.partition(":")[0] for n in planned}):
