@@ -469,8 +469,6 @@ class ControlLoop:
             self._write(group, before, outcome.slot.assignment)
         self._confirm_standings(name, chain(removed, (slot.key for slot in application.slots)))
         group.sample_sizes = moved
-        if application.record.leaving and not result.record.leaving:
-            self.mark_application(name)  # the move may have ended after the statuses were derived
         if moved or group.dirty:
             self._enqueue(name)
         self._update_activities(name, application)
@@ -482,6 +480,9 @@ class ControlLoop:
         if result.deadline_s is not None and result.deadline_s != group.deadline_s:
             heapq.heappush(self._deadlines, (result.deadline_s, application.slots[0].key))
         group.deadline_s = result.deadline_s
+        if application.record.leaving and not result.record.leaving:
+            # The move may have ended after the statuses were derived.
+            self.mark_application(application.record.name)
         self._endings += result.endings
         self._unplaced.pop(application.record.name, None)
         if application.rule.is_colocated and any(map(_may_need_room, result.outcomes)):
