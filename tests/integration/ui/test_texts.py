@@ -271,8 +271,12 @@ def test_no_line_is_lost_or_repeated_across_rotations_and_a_restart_of_the_serve
 
 
 def logged(host: Host) -> str:
+    """Return the text of all log files, or '' if a rotation renames one meanwhile."""
     files = host.supervisord.directory.glob("echo.log*")
-    return "".join(each.read_text(errors="replace") for each in files)
+    try:
+        return "".join(each.read_text(errors="replace") for each in files)
+    except FileNotFoundError:
+        return ""
 
 
 def test_chart_has_data_when_it_opens_and_names_the_selected_point(
