@@ -40,7 +40,7 @@ def test_random_simulation_has_only_the_failures_listed_in_the_baseline(
         *(("nats", seed) for seed in (31000, 31030, 31174, 31177)),
         *(
             ("star", seed)
-            for seed in (14002, 23126, 25018, 25043, 25098, 31043, 31062, 31123, 31176)
+            for seed in (14002, 23126, 25018, 25043, 25098, 31043, 31062, 31123, 31176, 32011)
         ),
         *(("nats", seed) for seed in (14060, 14069, 15020, 15037, 16002, 16039, 23143, 25054)),
     ],

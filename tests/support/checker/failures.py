@@ -151,6 +151,7 @@ def leaves_hung(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     """
     at_s = run.stopping_s
     is_hung = any(lapse.start_s < at_s <= lapse.end_s for lapse in run.lapses)
+    is_hung |= slot.overdue_s(run) < at_s < slot.ready_s(run)  # it has hung from its start
     if run.ending is not Ending.STOPPED_BY_AGENT or not is_hung:
         return False
     here = (each for each in slot.runs if each.host == run.host and each.start_s < at_s)
