@@ -132,6 +132,8 @@ def test_three_servers_work_without_their_consoles_which_can_issue_commands_when
 
     console.launch()
     wait_for(lambda: master_of(console) == "server_2", console.log)
+    # A start needs a quorum, and the other server can take a second longer to connect.
+    wait_for(lambda: console.rpc().supvisors.get_status()["quorum"], console.agent_log)
     stopped = run("stop", "plant", "-c", console.conf, cwd=console.directory)
     assert stopped.returncode == 0, stopped.stderr
     assert not runs_control(second)
