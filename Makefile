@@ -117,7 +117,7 @@ coverage: setup  ## run the tests with branch coverage, including subprocesses: 
 	@$(BIN)/coverage run -m tests.support.runner $(ARGS); status=$$?; \
 	  $(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status
 
-live-long: setup setup-firefox  ## run the slow live tests, with longer faults; for more: SCALE=5
+live-long: setup setup-firefox  ## run the slow live tests, with longer faults (41 minutes); for more: SCALE=5
 	@SUPVISORS_LIVE_LONG=$(SCALE) $(TEST) --target live-long $(ARGS)
 
 soak: setup setup-zmq41  ## run the endurance tests (35 minutes); for more: SCALE=10
