@@ -132,8 +132,9 @@ def test_three_servers_work_without_their_consoles_which_can_issue_commands_when
 
     console.launch()
     wait_for(lambda: master_of(console) == "server_2", console.log)
-    # A start needs a quorum, and the other server can take a second longer to connect.
-    wait_for(lambda: console.rpc().supvisors.get_status()["quorum"], console.agent_log)
+    # Until the other server has connected too, the console has no quorum and shows Down.
+    api = console.rpc().supvisors
+    wait_for(lambda: api.get_status()["cluster_health"] == "Degraded", console.agent_log)
     stopped = run("stop", "plant", "-c", console.conf, cwd=console.directory)
     assert stopped.returncode == 0, stopped.stderr
     assert not runs_control(second)
