@@ -26,7 +26,7 @@ from supervisor import supervisorctl
 from supervisor.xmlrpc import SupervisorTransport
 
 import supvisors
-from supvisors.supervision import pid_table_files
+from supvisors.supervision import fence_guard, pid_table_files
 from tests.support.forked import run_forked
 from tests.support.ports import free_port as free_port
 
@@ -35,6 +35,9 @@ Subscriber = tuple[zmq.Context[Any], zmq.Socket[Any]]
 
 #: The default timeout of every wait. It is generous because the machine may be busy.
 TIMEOUT_S = 120.0
+
+#: A fence guard outlives its supervisord until it finds that its programs have been reaped.
+GUARD_EXIT_TIMEOUT_S = 10.0
 
 #: The polling interval for a starting host. Each request takes CPU time away from its startup.
 START_S = 0.04
@@ -335,6 +338,8 @@ class LiveHost:
                 self.stop()
             except (subprocess.TimeoutExpired, AssertionError):
                 self.kill()
+        with suppress(AssertionError):  # a guard that remains is reported below
+            wait_for(lambda: not self._has_only_guards(), timeout_s=GUARD_EXIT_TIMEOUT_S)
         left = [f"process {pid}: {arguments}" for pid, arguments in self.processes().items()]
         try:
             self.end_processes()
@@ -343,6 +348,10 @@ class LiveHost:
             shutil.rmtree(self.tmpdir)
             for directory in self.pid_tables():  # left by a supervisord that was killed
                 shutil.rmtree(directory, ignore_errors=True)
+
+    def _has_only_guards(self) -> bool:
+        commands = self.processes().values()
+        return bool(commands) and all(not each or fence_guard.__file__ in each for each in commands)
 
     def pid_tables(self) -> list[Path]:
         """Return the directories with a PID table of this host, which are outside `directory`."""
