@@ -97,10 +97,20 @@ class Unit:
         is_given_up = has_failed and not any(is_retried(s, starts[s.namespec]) for s in due)
         # A program that the application can do without must not keep the others down.
         main = [slot for slot in slots if _is_sequenced(slot) and not self._is_pinned(slot)]
-        layout = self.choose(starts) or Unit(cluster, application, main).choose(starts)
+        layout = self.choose(starts) or self._only(main).choose(starts)
         if has_begun and hosts and (is_given_up or not layout):
             return self._at(self._record.home)
         return self.in_layout(layout)
+
+    def _only(self, slots: Sequence[Slot]) -> Unit:
+        """Return a unit of some of the programs, in which the others take up no capacity.
+
+        Their reservations follow from the choice of the home, so they must not influence it.
+        """
+        names = {slot.namespec for slot in slots}
+        others = (slot for slot in self._slots if slot.namespec not in names)
+        cluster = Unit(self._cluster, self._application, others)._vacated
+        return Unit(cluster, self._application, slots)
 
     def for_request(self, names: Collection[str], cause: Cause) -> list[Slot]:
         """Return the programs that a command starts or restarts, restricted to their next home."""
