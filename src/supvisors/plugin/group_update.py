@@ -98,6 +98,7 @@ class GroupUpdate:
         self._requested_s = 0.0
         self._unsettled_s = 0.0
         self._next_comparison_s = 0.0
+        self._files_agree = False
         self._is_hooked = False
 
     # --- requests --------------------------------------------------------------------------
@@ -140,6 +141,8 @@ class GroupUpdate:
         elif step == "revert":
             self._revert()
         elif not self._update.batches:
+            if self._state != "reverted":
+                self._runs.files.reverted_groups -= set(self._group_names())
             self._update = _Update(Trial(self._tracker))
             self._has_other_rules = False
             self._state = "reverted" if self._state == "reverted" else "finished"
@@ -166,13 +169,16 @@ class GroupUpdate:
     def warning(self) -> Notice | None:
         """Return the warning about an update that was interrupted or reverted, if there is one."""
         is_attended = time.monotonic() < self._requested_s + COMMAND_SILENCE_S
-        if self._state == "finished" or (self._state == "unfinished" and is_attended):
+        if self._state == "finished":
+            return self._earlier_revert_warning()
+        if self._state == "unfinished" and is_attended:
             return None
         update = self._update
-        names = sorted({each.name for each in (*self._announced, *update.changes)})
+        names = self._group_names()
         is_idle = not update.is_on_trial if self._state == "reverted" else not update.changes
         if is_idle and self._agrees_with_files(names):
             self._state = "finished"
+            self._runs.files.reverted_groups -= set(names)
             self._report_stages()
             return None
         subject = f"the update of {', '.join(names)[:100]}"
@@ -185,6 +191,25 @@ class GroupUpdate:
             "definitions. A restart of supervisord would load the files",
             "restore or correct the files, and then run 'supvisors cluster update'",
         )
+
+    def _earlier_revert_warning(self) -> Notice | None:
+        """Return a warning if groups that were reverted earlier now differ from their files.
+
+        A supervisord that starts after a revert loads the failed release. It agrees with its files
+        until the operator restores them, so only an update of the group ends these comparisons.
+        """
+        names = sorted(self._runs.files.reverted_groups)
+        if not names or self._agrees_with_files(names):
+            return None
+        return Notice(
+            "definitions_outdated",
+            f"the loaded definitions of {', '.join(names)[:100]} differ from the configuration "
+            "files, and may be those of a failed release",
+            "run 'supvisors cluster update'",
+        )
+
+    def _group_names(self) -> list[str]:
+        return sorted({each.name for each in (*self._announced, *self._update.changes)})
 
     # --- the files -------------------------------------------------------------------------
 
@@ -228,10 +253,11 @@ class GroupUpdate:
         return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
 
     def _agrees_with_files(self, names: list[str]) -> bool:
-        """Return True if a comparison is due, and the files define these groups as they run."""
+        """Return whether the files defined these groups as they run, at the latest comparison."""
         began_s = time.monotonic()
         if began_s < self._next_comparison_s:
-            return False
+            return self._files_agree
+        self._files_agree = False
         # Unlike a reread, parsing into a copy has no effect on supervisord.
         options = copy.copy(self._supervisord.options)
         options.environ_expansions = dict(options.environ_expansions)
@@ -246,7 +272,8 @@ class GroupUpdate:
             self._next_comparison_s = began_s + max(pause_s, COMPARE_PERIOD_S)
         self._supervisord.options.supvisors_sections = options.supvisors_sections
         written = {each.name: each for each in configs}
-        return all(written.get(name) == self._loaded_config(name) for name in names)
+        self._files_agree = all(written.get(name) == self._loaded_config(name) for name in names)
+        return self._files_agree
 
     def _loaded_config(self, name: str) -> Any:
         group = self._supervisord.process_groups.get(name)
@@ -286,6 +313,8 @@ class GroupUpdate:
             return  # it is to be kept, or is itself a reversal
         self._state = "reverted"
         self._announced += failed.changes
+        self._runs.files.reverted_groups |= set(self._group_names())
+        self._files_agree = False
         output = failed.trial.last_output()
         touched = {hooks.group for hooks in failed.interrupted}
         self._begin(

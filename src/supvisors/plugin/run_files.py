@@ -7,6 +7,7 @@
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
   next supervisord starts a program. In between it holds only the runs that an update has stopped,
   until they are replaced. The master may still count those as stopped by an operator.
+- `reverted_groups.json` names the groups whose configuration files may hold a failed release.
 
 A forked child does the writing. A disk that hangs then cannot block supervisord, and supervisord
 stays free of threads. The child runs as the agent's user, who owns the directory.
@@ -35,6 +36,7 @@ T = TypeVar("T")
 INSTRUCTIONS: Final = "instructions"
 LOCAL_STOPS: Final = "local_stops"
 ENDED_RUNS: Final = "ended_runs"
+REVERTED_GROUPS: Final = "reverted_groups"
 VERSION: Final = 1
 FILE_BYTES_MAX: Final = 16 * 1024 * 1024
 #: The least time between two background writes, and from a failed one to the next.
@@ -53,10 +55,13 @@ class RunFiles:
 
     Attributes:
         problem: why the stopped programs cannot be saved and how to fix that, or None.
+        reverted_groups: the content of that file. `save_reverted_groups` writes any change.
     """
 
     def __init__(self, guard: Guard) -> None:
         self.problem: Notice | None = None
+        self.reverted_groups: frozenset[str] = frozenset()
+        self._saved_groups: frozenset[str] = frozenset()
         self._guard = guard
         self._options: Any = None
         self._directory = ""
@@ -89,9 +94,15 @@ class RunFiles:
 
     def local_stops(self) -> frozenset[str]:
         """Return the programs that `supervisorctl stop` stopped under earlier supervisords."""
-        found = self._read(LOCAL_STOPS, _parse_stops, _STOPS_AT_RISK)
+        found = self._read(LOCAL_STOPS, _parse_names, _STOPS_AT_RISK)
         self._saved_stops = found or frozenset()
         return self._saved_stops
+
+    def load_reverted_groups(self) -> None:
+        """Set `reverted_groups` to what an earlier supervisord has saved."""
+        consequence = "a reverted release may go unnoticed. Hint: run 'supvisors cluster update'"
+        found = self._read(REVERTED_GROUPS, _parse_names, consequence)
+        self.reverted_groups = self._saved_groups = found or frozenset()
 
     def take_ended_runs(self) -> list[ProgramReport]:
         """Return the programs' last runs as saved at the last shutdown, and delete their file.
@@ -108,7 +119,7 @@ class RunFiles:
     def _path(self, name: str) -> str:
         return self._directory and os.path.join(self._directory, f"{name}.json")
 
-    def _read(self, name: str, parse: Callable[[dict[str, Any]], T], consequence: str) -> T | None:
+    def _read(self, name: str, parse: Callable[[list[Any]], T], consequence: str) -> T | None:
         if not self._directory:
             return None
         path = self._path(name)
@@ -118,7 +129,7 @@ class RunFiles:
                 raise ValueError(f"unsupported file version, expected {VERSION}")
             if not isinstance(content[name], list):
                 raise ValueError(f"'{name}' is not a list")
-            return parse(content)
+            return parse(content[name])
         except FileNotFoundError:
             return None
         except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
@@ -145,6 +156,12 @@ class RunFiles:
         if runs != self._saved_runs and not self._writer_pid:
             self._saved_runs = runs
             self._start_writer(ENDED_RUNS, [report_to_json(each) for each in runs] or None)
+
+    def save_reverted_groups(self) -> None:
+        """Save `reverted_groups` in the background, under the conditions of `save_runs`."""
+        if self.reverted_groups != self._saved_groups and not self._writer_pid:
+            self._saved_groups = self.reverted_groups
+            self._start_writer(REVERTED_GROUPS, sorted(self.reverted_groups) or None)
 
     def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
         """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
@@ -243,18 +260,18 @@ def _replace_file(path: str, data: bytes | None) -> None:
     os.fsync(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
 
 
-def _parse_instructions(content: dict[str, Any]) -> Instructions:
+def _parse_instructions(entries: list[Any]) -> Instructions:
     # Rules that were changed while supervisord was down have not been reloaded under any process.
-    return replace(instructions_from_json(content[INSTRUCTIONS][0]), rules_digest="")
+    return replace(instructions_from_json(entries[0]), rules_digest="")
 
 
-def _parse_stops(content: dict[str, Any]) -> frozenset[str]:
-    return frozenset(map(str, content[LOCAL_STOPS]))
+def _parse_names(entries: list[Any]) -> frozenset[str]:
+    return frozenset(map(str, entries))
 
 
-def _parse_runs(content: dict[str, Any]) -> list[ProgramReport]:
+def _parse_runs(entries: list[Any]) -> list[ProgramReport]:
     reports = []
-    for entry in content[ENDED_RUNS]:
+    for entry in entries:
         run = replace(run_from_json(entry["run"]), is_alive=False)
         namespec = str(entry["namespec"])
         group, name = namespec.split(":")

@@ -179,6 +179,35 @@ def test_a_bad_release_is_reverted_in_place_or_kept_there(tmp_path: Path) -> Non
         assert set(shop.journal()) - {"start web broken alpha"} == {"start web v3 alpha"}
 
 
+@pytest.mark.parametrize("restart", ["power cut", "reload"])
+def test_a_standby_that_has_loaded_a_reverted_release_warns_until_it_is_updated(
+    tmp_path: Path, restart: str
+) -> None:
+    with open_shop(tmp_path, "web") as shop:
+        shop.write(web="broken")
+        shop.update(status=1)
+        shop.wait_warnings("update_reverted", 3)
+        standby = shop.hosts.by_name["beta"]
+        if restart == "reload":
+            standby.rpc().supervisor.restart()
+        else:
+            shop.hosts.kill_host("beta")
+            standby.start()
+        shop.wait_warnings("update_reverted", 2)
+        shop.hosts.wait_operation()
+
+        shop.write(web="v1")
+        shop.wait_warnings("update_reverted", 0)
+        shop.wait_warnings("definitions_outdated", 1)
+        (warning,) = shop.hosts.warnings_with("gamma", "definitions_outdated")
+        assert_mentions(warning, "beta", "shop", "supvisors cluster update")
+        shop.update()
+        shop.wait_warnings("definitions_outdated", 0)
+        wait_for(lambda: not list(tmp_path.glob("*/*/reverted_groups.json")), "all hosts forget it")
+        shop.run("move", "shop", "beta")
+        assert shop.starts() == ["start web v1 beta"]
+
+
 def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_path: Path) -> None:
     with open_shop(tmp_path, "db web worker", count=1) as shop:
         shop.write(web="v2", worker="v2")
