@@ -9,6 +9,7 @@ from typing import Final
 import pytest
 
 from supvisors.domain.model import Check, CheckKind, ProcessRule, RunningFailureStrategy
+from supvisors.domain.runs import STABLE_S
 from tests.support.checker.history import NEVER
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
@@ -72,4 +73,24 @@ def test_rule_decides_whether_a_hung_service_moves(rule: ProcessRule, host: str)
 
     runs = (run for run in world.history.runs if run.program == "shop:web")
     assert [run.host for run in runs if run.is_alive(RETURN_S + 20)] == [host]
+    assert not outcome.failures, outcome
+
+
+@pytest.mark.parametrize("colocated", [("shop",), ()], ids=["together", "spread"])
+def test_service_that_has_worked_since_its_hang_is_restarted_in_place(
+    colocated: tuple[str, ...],
+) -> None:
+    second_hang_s = RETURN_S + STABLE_S + 10
+    faults = (
+        Fault(20.0, "lose power", ("gamma",), RETURN_S - 20.0),
+        Fault(40.0, "hangs", ("shop:web", "beta"), RETURN_S - 50.0),
+        Fault(second_hang_s, "hangs", ("shop:web", "beta"), 8.0),
+    )
+    rules = {"shop:store": STORE, "shop:web": WEB}
+    world = Scenario(rules=rules, faults=faults, colocated=colocated).world()
+    outcome = run_world(world)
+
+    runs = [run for run in world.history.runs if run.program == "shop:web"]
+    assert {run.host for run in runs} == {"beta"}
+    assert runs[-1].health_restarts[-1].start_s > second_hang_s
     assert not outcome.failures, outcome

@@ -154,7 +154,9 @@ def leaves_hung(cluster: HistoryView, slot: Slot, run: Run) -> bool:
     is_hung |= slot.overdue_s(run) < at_s < slot.ready_s(run)  # it has hung from its start
     if run.ending is not Ending.STOPPED_BY_AGENT or not is_hung:
         return False
-    here = (each for each in slot.runs if each.host == run.host and each.start_s < at_s)
+    here = [each for each in slot.runs if each.host == run.host and each.start_s < at_s]
+    if sum(len(each.respawns_s) + each.has_failed for each in here) < 2:
+        return False  # this hang must be at least the third failure on the host
     successor = next((each for each in slot.runs if each.start_s > at_s), None)
     is_futile = (
         successor is not None
