@@ -24,7 +24,7 @@ ServerKeyOption = Annotated[
     typer.Option(
         metavar="K",
         help=(
-            "Public key of host H, as printed by 'supvisors keys show' on that host. "
+            "Public key of the publishing host, as printed by 'supvisors keys show' on that host. "
             "Requires --key."
         ),
     ),
