@@ -111,6 +111,20 @@ def test_five_directors_survive_the_loss_of_two(topology: Topology) -> None:
 
 
 @both
+@pytest.mark.parametrize("action", ["promote", "demote"])
+def test_change_that_was_sent_to_a_dead_master_is_made_by_the_next_one(
+    topology: Topology, action: RequestAction
+) -> None:
+    cluster = ChangingWorld(topology)
+    master = cluster.master.host.address
+    at = cluster.follower()
+    name = master if action == "demote" else "omega"
+    cluster.hosts[master].lose_power()
+    assert cluster.change(at, action, name) == ""
+    cluster.check(*{*DIRECTORS} ^ {name}, down=master)
+
+
+@both
 def test_dead_director_is_replaced_and_returns_as_a_member(topology: Topology) -> None:
     cluster = ChangingWorld(topology)
     cluster.cut_power("gamma")

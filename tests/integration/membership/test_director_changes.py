@@ -70,7 +70,7 @@ def _wait_directors(hosts: LiveCluster, directors: Sequence[str], names: Sequenc
         found = [shown(name) for name in names]
         master = found[0][0] if found[0] else ""
         roles = ["director" if name in directors else "member" for name in names]
-        return master in directors and found == [
+        return master in {*directors} & {*names} and found == [
             (master, sorted(directors), r, True) for r in roles
         ]
 

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.protocol.messages import CallResult, Request
+from supvisors.core.protocol.messages import CallResult, Request, Vote
 from supvisors.core.shared import Shared
 from supvisors.domain.model import SupvisorsState
 
@@ -24,9 +23,12 @@ _Done = Callable[[CallResult], None]
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
+    """A change that was sent to the master that `vote` identifies."""
+
     request: Request
     done: _Done
     deadline_s: float
+    vote: Vote | None
 
 
 class RoleChanges:
@@ -51,17 +53,17 @@ class RoleChanges:
 
     def begin(self, request: Request, done: _Done) -> None:
         """Begin a host's promotion or demotion; `done` is called once with the result."""
-        accepted = partial(self._accepted, request, done)
+        deadline_s = self._clock.now + TIMEOUT_S
 
         def checked(result: CallResult) -> None:
             if result.fault:
                 text = f"{request.names[0]} was not promoted: {result.text}"
                 done(CallResult("", "FAILED", text))
             else:
-                self._send_to_master(replace(request, argument=result.result), accepted)
+                self._send(replace(request, argument=result.result), done, deadline_s)
 
         if request.action == "demote":
-            self._send_to_master(request, accepted)
+            self._send(request, done, deadline_s)
         elif why_not := self._changes.why_not(request):
             done(CallResult("", "FAILED", why_not))
         else:
@@ -74,24 +76,44 @@ class RoleChanges:
         for each in list(self._waiting):
             why = self._why_waiting(each.request)
             if why and self._clock.now < each.deadline_s:
+                if self._is_lost(each):
+                    self._waiting.remove(each)
+                    self._send(each.request, each.done, each.deadline_s)
                 continue
             self._waiting.remove(each)
             text = f"{why}. Hint: run 'supvisors status' to see the directors and any warnings"
             each.done(CallResult("", "FAILED", text) if why else CallResult(""))
 
-    def _accepted(self, request: Request, done: _Done, result: CallResult) -> None:
-        # A master that failed before its response may have committed the change.
-        if result.fault and not result.is_outcome_unknown:
-            done(result)
-        else:
-            self._waiting.append(_Waiting(request, done, self._clock.now + TIMEOUT_S))
+    def _send(self, request: Request, done: _Done, deadline_s: float) -> None:
+        waiting = _Waiting(request, done, deadline_s, self._coordinator.leadership.followed_vote)
+
+        def responded(result: CallResult) -> None:
+            # A master that failed before its response may have committed the change.
+            if result.fault and not result.is_outcome_unknown:
+                done(result)
+            else:
+                self._waiting.append(waiting)
+
+        self._send_to_master(request, responded)
+
+    def _is_lost(self, waiting: _Waiting) -> bool:
+        """Return whether another master has taken over, and its table lacks the change."""
+        if waiting.vote == self._coordinator.leadership.followed_vote or not self._has_master():
+            return False
+        return not self._has_new_role(waiting.request) and not self._changes.why_unfinished()
+
+    def _has_master(self) -> bool:
+        is_initialising = self._coordinator.system_state.state is SupvisorsState.INITIALIZATION
+        return self._coordinator.table.is_current and not is_initialising
+
+    def _has_new_role(self, request: Request) -> bool:
+        is_director = request.names[0] in self._coordinator.directors.names
+        return is_director == (request.action == "promote")
 
     def _why_waiting(self, request: Request) -> str:
         """Return why a host's promotion or demotion is not complete, or '' if it is."""
-        parts = self._coordinator
         (name,) = request.names
-        is_director = name in parts.directors.names
-        if is_director != (request.action == "promote"):
+        if not self._has_new_role(request):
             return f"the master has not confirmed the new role of {name} within {TIMEOUT_S:.0f} s"
         if name == self._addresses.local.name:  # this agent is about to restart
             return ""
@@ -101,8 +123,7 @@ class RoleChanges:
     def _why_not_ready(self, name: str) -> str:
         """Return why the cluster is not ready again after a host's role change, or '' if it is."""
         parts = self._coordinator
-        is_initialising = parts.system_state.state is SupvisorsState.INITIALIZATION
-        if not parts.table.is_current or is_initialising:
+        if not self._has_master():
             return "no master has taken over yet"
         if parts.heartbeats.sent_directors_stamp != parts.directors.stamp:
             return "this host has not confirmed it to the master yet"
