@@ -18,6 +18,7 @@ from supvisors.domain.model import (
     Failover,
     ProcessRule,
     RunningFailureStrategy,
+    StartingStrategy,
 )
 from supvisors.domain.runs import ProgramKind
 from tests.support.checker.history import NEVER, Action, application_of
@@ -37,6 +38,7 @@ class Scenario:
         manual: the applications with start sequence 0.
         sequences: the start sequences of the other applications, where they are not 1.
         colocated: the applications that must stay on one host.
+        strategies: the starting strategies of the applications that have their own.
         commands: each with its time, its host and its target. They all wait for their result.
         absent: a host that stays down once the faults have ended.
         is_absence_orderly, edited_rules: as in `Plan` and in `Workload`.
@@ -48,6 +50,7 @@ class Scenario:
     manual: tuple[str, ...] = ()
     sequences: Mapping[str, int] = field(default_factory=dict)
     colocated: tuple[str, ...] = ()
+    strategies: Mapping[str, StartingStrategy] = field(default_factory=dict)
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     hosts: int = 3
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -81,6 +84,7 @@ class Scenario:
 
     def _application_rule(self, name: str) -> ApplicationRule:
         rule = ApplicationRule(self.sequences.get(name, int(name not in self.manual)))
+        rule = replace(rule, starting_strategy=self.strategies.get(name))
         if name in self.colocated:
             if any(r.has_failover for n, r in self.rules.items() if application_of(n) == name):
                 rule = replace(rule, failover=Failover.TOGETHER)

@@ -7,7 +7,7 @@ the master has stored for the application. `moves.py` decides when an applicatio
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 from supvisors.core.protocol.records import Cause, CauseKind, RunRecord
@@ -77,6 +77,31 @@ class Unit:
 
     def confine(self) -> list[Slot]:
         """Restrict each program to the application's home, which is chosen if necessary."""
+        slots = self._in_home()
+        displaced = set(self._displaced([slot for slot in slots if not slot.live_runs]))
+        return [replace(slot, home=()) if slot.namespec in displaced else slot for slot in slots]
+
+    def _displaced(self, down: Sequence[Slot]) -> Iterator[str]:
+        """Yield the optional programs that would take the capacity of a required one in the home.
+
+        A home need not have room for the pinned programs, but they may start before the others.
+        """
+        cluster = self._cluster
+        application = self._application
+        if not any(map(self._is_pinned, down)):
+            return
+        due = [slot for slot in down if status_of_runs(cluster, application, slot) is None]
+        starts = {slot.namespec: start_cause(cluster, application, slot) for slot in due}
+        hosts = {name for slot in due for name in slot.home or ()}
+        fits = partial(Unit(cluster, application, down)._lay_out, starts=starts, hosts=hosts)
+        placed = [slot for slot in due if slot.rule.required]
+        for slot in filter(self._is_pinned, due) if fits(placed) else ():
+            if fits([*placed, slot]):
+                placed.append(slot)
+            elif fits([slot]):
+                yield slot.namespec
+
+    def _in_home(self) -> list[Slot]:
         cluster = self._cluster
         application = self._application
         live = (slot for slot in self._slots if slot.live_runs)
@@ -299,7 +324,10 @@ class Unit:
         """Reserve loading for the programs that wait for their turn, once the home is in use."""
         cluster = self._cluster
         live = [outcome.own_status for outcome in outcomes if outcome.slot.live_runs]
-        has_begun = not all(status.is_ending for status in live) if live else self._has_begun()
+        # A new home is chosen by the loadings, so a reservation there could reverse that choice.
+        places = {self.place_of(name) for each in outcomes for name in each.slot.home or ()}
+        is_resumed = not live and places == {self._record.home} and self._has_begun()
+        has_begun = is_resumed or not all(status.is_ending for status in live)
         may_add = self._may_reserve_more()
         # A program must not take the capacity of one that it waits for, so those come first.
         for outcome in sorted(outcomes, key=lambda each: each.slot.wait_order):
