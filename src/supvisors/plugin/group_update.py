@@ -130,19 +130,20 @@ class GroupUpdate:
         Raises:
             RPCError: the digest is outdated, or the configuration cannot be reread.
         """
+        is_up_to_date = step == "finish" and digest == self._digest([])
         if step == "announce":
             self._announce(digest)
         elif step in ("apply", "try"):
             if digest != self._applied_digest:
                 self._apply(digest, reverts=step == "try")
-        elif digest not in (self._announced_digest, self._applied_digest):
+        elif digest not in (self._announced_digest, self._applied_digest) and not is_up_to_date:
             text = f"its supervisord was reloaded, or updated by another command. {_AGAIN}"
             raise RPCError(Faults.FAILED, text)
         elif step == "revert":
             self._revert()
         elif not self._update.batches:
-            if self._state != "reverted":
-                self._runs.files.reverted_groups -= set(self._group_names())
+            if self._state != "reverted" and (is_up_to_date or digest == self._applied_digest):
+                self._runs.files.unfinished_groups = frozenset()
             self._update = _Update(Trial(self._tracker))
             self._has_other_rules = False
             self._state = "reverted" if self._state == "reverted" else "finished"
@@ -170,15 +171,17 @@ class GroupUpdate:
         """Return the warning about an update that was interrupted or reverted, if there is one."""
         is_attended = time.monotonic() < self._requested_s + COMMAND_SILENCE_S
         if self._state == "finished":
-            return self._earlier_revert_warning()
+            return self._outdated_warning()
         if self._state == "unfinished" and is_attended:
             return None
         update = self._update
-        names = self._group_names()
+        names = sorted({each.name for each in (*self._announced, *update.changes)})
         is_idle = not update.is_on_trial if self._state == "reverted" else not update.changes
         if is_idle and self._agrees_with_files(names):
             self._state = "finished"
-            self._runs.files.reverted_groups -= set(names)
+            # `supervisorctl update` also ends the difference, but it loads the failed release.
+            restored = (c.name for c in self._announced if c.old == self._loaded_config(c.name))
+            self._runs.files.unfinished_groups -= set(restored)
             self._report_stages()
             return None
         subject = f"the update of {', '.join(names)[:100]}"
@@ -192,24 +195,21 @@ class GroupUpdate:
             "restore or correct the files, and then run 'supvisors cluster update'",
         )
 
-    def _earlier_revert_warning(self) -> Notice | None:
-        """Return a warning if groups that were reverted earlier now differ from their files.
+    def _outdated_warning(self) -> Notice | None:
+        """Return a warning if groups whose last update has not succeeded differ from their files.
 
-        A supervisord that starts after a revert loads the failed release. It agrees with its files
-        until the operator restores them, so only an update of the group ends these comparisons.
+        A supervisord that restarts during or after such an update loads the failed release. That
+        agrees with the files until they are restored, so agreement does not end the comparisons.
         """
-        names = sorted(self._runs.files.reverted_groups)
+        names = sorted(self._runs.files.unfinished_groups)
         if not names or self._agrees_with_files(names):
             return None
         return Notice(
             "definitions_outdated",
             f"the loaded definitions of {', '.join(names)[:100]} differ from the configuration "
-            "files, and may be those of a failed release",
+            "files, and their last update has not succeeded on this host",
             "run 'supvisors cluster update'",
         )
-
-    def _group_names(self) -> list[str]:
-        return sorted({each.name for each in (*self._announced, *self._update.changes)})
 
     # --- the files -------------------------------------------------------------------------
 
@@ -284,6 +284,7 @@ class GroupUpdate:
     def _announce(self, digest: str) -> None:
         self._announced = self._read_previewed(digest)
         self._announced_digest = digest
+        self._runs.files.unfinished_groups |= {each.name for each in self._announced}
         self._has_other_rules = True
         if self._state != "unfinished":
             self._update = _Update(Trial(self._tracker))
@@ -313,7 +314,6 @@ class GroupUpdate:
             return  # it is to be kept, or is itself a reversal
         self._state = "reverted"
         self._announced += failed.changes
-        self._runs.files.reverted_groups |= set(self._group_names())
         self._files_agree = False
         output = failed.trial.last_output()
         touched = {hooks.group for hooks in failed.interrupted}

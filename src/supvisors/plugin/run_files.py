@@ -7,7 +7,7 @@
 - `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
   next supervisord starts a program. In between it holds only the runs that an update has stopped,
   until they are replaced. The master may still count those as stopped by an operator.
-- `reverted_groups.json` names the groups whose configuration files may hold a failed release.
+- `unfinished_groups.json` names the groups whose last `cluster update` has not succeeded.
 
 A forked child does the writing. A disk that hangs then cannot block supervisord, and supervisord
 stays free of threads. The child runs as the agent's user, who owns the directory.
@@ -36,7 +36,7 @@ T = TypeVar("T")
 INSTRUCTIONS: Final = "instructions"
 LOCAL_STOPS: Final = "local_stops"
 ENDED_RUNS: Final = "ended_runs"
-REVERTED_GROUPS: Final = "reverted_groups"
+UNFINISHED_GROUPS: Final = "unfinished_groups"
 VERSION: Final = 1
 FILE_BYTES_MAX: Final = 16 * 1024 * 1024
 #: The least time between two background writes, and from a failed one to the next.
@@ -55,13 +55,13 @@ class RunFiles:
 
     Attributes:
         problem: why the stopped programs cannot be saved and how to fix that, or None.
-        reverted_groups: the content of that file. `save_reverted_groups` writes any change.
+        unfinished_groups: the content of that file. `save_unfinished_groups` writes any change.
     """
 
     def __init__(self, guard: Guard) -> None:
         self.problem: Notice | None = None
-        self.reverted_groups: frozenset[str] = frozenset()
-        self._saved_groups: frozenset[str] = frozenset()
+        self.unfinished_groups: frozenset[str] = frozenset()
+        self._saved_groups: frozenset[str] | None = frozenset()
         self._guard = guard
         self._options: Any = None
         self._directory = ""
@@ -98,11 +98,11 @@ class RunFiles:
         self._saved_stops = found or frozenset()
         return self._saved_stops
 
-    def load_reverted_groups(self) -> None:
-        """Set `reverted_groups` to what an earlier supervisord has saved."""
+    def load_unfinished_groups(self) -> None:
+        """Set `unfinished_groups` to what an earlier supervisord has saved."""
         consequence = "a reverted release may go unnoticed. Hint: run 'supvisors cluster update'"
-        found = self._read(REVERTED_GROUPS, _parse_names, consequence)
-        self.reverted_groups = self._saved_groups = found or frozenset()
+        found = self._read(UNFINISHED_GROUPS, _parse_names, consequence)
+        self.unfinished_groups = self._saved_groups = found or frozenset()
 
     def take_ended_runs(self) -> list[ProgramReport]:
         """Return the programs' last runs as saved at the last shutdown, and delete their file.
@@ -157,11 +157,12 @@ class RunFiles:
             self._saved_runs = runs
             self._start_writer(ENDED_RUNS, [report_to_json(each) for each in runs] or None)
 
-    def save_reverted_groups(self) -> None:
-        """Save `reverted_groups` in the background, under the conditions of `save_runs`."""
-        if self.reverted_groups != self._saved_groups and not self._writer_pid:
-            self._saved_groups = self.reverted_groups
-            self._start_writer(REVERTED_GROUPS, sorted(self.reverted_groups) or None)
+    def save_unfinished_groups(self) -> None:
+        """Save `unfinished_groups` in the background, if they changed."""
+        is_free = not self._writer_pid and time.monotonic() >= self._next_write_s
+        if is_free and self.unfinished_groups != self._saved_groups:
+            self._saved_groups = self.unfinished_groups
+            self._start_writer(UNFINISHED_GROUPS, sorted(self.unfinished_groups) or None)
 
     def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
         """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
@@ -194,6 +195,7 @@ class RunFiles:
             self._guard.log("error", str(problem))
         self.problem = problem
         self._saved_stops = None  # the next successful write also clears the problem
+        self._saved_groups = None
         self._next_write_s = time.monotonic() + RETRY_S
 
     def _start_writer(self, name: str, entries: list[Any] | None) -> None:

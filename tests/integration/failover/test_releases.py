@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.cli.harness import run, start
 from tests.support.live.cluster import LiveCluster
-from tests.support.live.harness import wait_for
+from tests.support.live.harness import TIMEOUT_S, wait_for
 from tests.support.live.managed import managed
 from tests.support.messages import assert_mentions
 
@@ -93,6 +93,17 @@ class Shop:
                 yield command
             finally:
                 command.kill()
+
+    def reboot(self, name: str) -> None:
+        self.hosts.kill_host(name)
+        self.hosts.by_name[name].start()
+        self.hosts.wait_operation()
+        self.hosts.wait_consistent()
+
+    def wait_unfinished(self, *names: str) -> None:
+        """Wait until exactly these hosts have saved that an update has not succeeded."""
+        files = {self.directory / name / "state/unfinished_groups.json" for name in names}
+        wait_for(lambda: set(self.directory.glob("*/state/unfinished_groups.json")) == files)
 
     def wait_warnings(self, code: str, count: int) -> None:
         last = self.hosts.names[-1]
@@ -179,20 +190,24 @@ def test_a_bad_release_is_reverted_in_place_or_kept_there(tmp_path: Path) -> Non
         assert set(shop.journal()) - {"start web broken alpha"} == {"start web v3 alpha"}
 
 
-@pytest.mark.parametrize("restart", ["power cut", "reload"])
+@pytest.mark.parametrize("loaded_by", ["reboot in the trial", "reboot", "reload", "update"])
 def test_a_standby_that_has_loaded_a_reverted_release_warns_until_it_is_updated(
-    tmp_path: Path, restart: str
+    tmp_path: Path, loaded_by: str
 ) -> None:
     with open_shop(tmp_path, "web") as shop:
-        shop.write(web="broken")
-        shop.update(status=1)
-        shop.wait_warnings("update_reverted", 3)
-        standby = shop.hosts.by_name["beta"]
-        if restart == "reload":
-            standby.rpc().supervisor.restart()
-        else:
-            shop.hosts.kill_host("beta")
-            standby.start()
+        shop.write(web="v2")
+        with shop.running(*UPDATE, "600") as command:
+            shop.wait("start web v2 alpha")
+            shop.wait_unfinished("alpha", "beta", "gamma")
+            if loaded_by == "reboot in the trial":
+                shop.reboot("beta")
+            (tmp_path / "web.v2.alpha").touch()
+            assert command.wait(TIMEOUT_S) == 1
+        if loaded_by == "reboot":
+            shop.reboot("beta")
+        elif loaded_by in ("reload", "update"):
+            shop.wait_warnings("update_reverted", 3)
+            shop.hosts.by_name["beta"].ctl(loaded_by)
         shop.wait_warnings("update_reverted", 2)
         shop.hosts.wait_operation()
 
@@ -201,11 +216,26 @@ def test_a_standby_that_has_loaded_a_reverted_release_warns_until_it_is_updated(
         shop.wait_warnings("definitions_outdated", 1)
         (warning,) = shop.hosts.warnings_with("gamma", "definitions_outdated")
         assert_mentions(warning, "beta", "shop", "supvisors cluster update")
+        shop.wait_unfinished("beta")
+        shop.hosts.wait_consistent()
         shop.update()
         shop.wait_warnings("definitions_outdated", 0)
-        wait_for(lambda: not list(tmp_path.glob("*/*/reverted_groups.json")), "all hosts forget it")
+        shop.wait_unfinished()
         shop.run("move", "shop", "beta")
         assert shop.starts() == ["start web v1 beta"]
+
+
+def test_an_update_without_changes_ends_a_failed_one_on_a_rebooted_host(tmp_path: Path) -> None:
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(web="broken")
+        shop.update(status=1)
+        shop.hosts.by_name["alpha"].stop()
+        shop.write(web="v1")
+        shop.hosts.by_name["alpha"].start()
+        shop.wait("start web v1 alpha")
+        shop.wait_unfinished("alpha")
+        shop.update()
+        shop.wait_unfinished()
 
 
 def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_path: Path) -> None:

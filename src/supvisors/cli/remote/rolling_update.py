@@ -143,6 +143,8 @@ class Rollout:
             if set(self.outcome.down) - were_down:
                 raise _RolloutError({}, is_bad_release=True)
             self._request(self._hosts, "finish")
+            # A host that has loaded its files by a restart may still await the end of an update.
+            self._send([name for name in self.readings if name not in self._hosts], "finish")
         except _RolloutError as error:
             self._record_failures(error.failures)
             if reverts and error.is_bad_release:
