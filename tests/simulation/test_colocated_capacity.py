@@ -11,6 +11,7 @@ from supvisors.domain.model import ProcessRule, RunningFailureStrategy, Starting
 from tests.support.sim.faults import Fault
 from tests.support.sim.runs import run_world
 from tests.support.sim.scenarios import Scenario
+from tests.support.sim.workload import Program
 
 SERVICE: Final = ProcessRule(
     start_sequence=1,
@@ -49,3 +50,19 @@ def test_optional_program_leaves_room_for_a_required_one(sequence: int) -> None:
     }
     running = running_after_failover(Scenario(rules=rules, colocated=("shop",)))
     assert rules.keys() - running == {"shop:report"}
+
+
+@pytest.mark.parametrize("is_required", [False, True])
+def test_init_job_does_not_compete_with_the_programs_that_follow_it(is_required: bool) -> None:
+    pinned = replace(SERVICE, addresses=("alpha", "beta"), expected_loading=40)
+    rules = {
+        "shop:cache": pinned,
+        "shop:migrate": replace(pinned, start_sequence=2, wait_exit=True, required=is_required),
+        "shop:web": replace(SERVICE, start_sequence=3, required=True, expected_loading=40),
+    }
+    programs = {"shop:migrate": Program(exits=True, runtime_s=(1.0, 1.0))}
+    faults = (Fault(30.0, "lose power", ("gamma",), 1.0),)
+    world = Scenario(rules=rules, faults=faults, programs=programs, colocated=("shop",)).world()
+    outcome = run_world(world)
+    assert [run.program for run in world.history.runs] == list(rules)
+    assert not outcome.failures, outcome

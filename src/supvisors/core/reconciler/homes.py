@@ -94,10 +94,13 @@ class Unit:
         starts = {slot.namespec: start_cause(cluster, application, slot) for slot in due}
         hosts = {name for slot in due for name in slot.home or ()}
         fits = partial(Unit(cluster, application, down)._lay_out, starts=starts, hosts=hosts)
-        placed = [slot for slot in due if slot.rule.required]
-        for slot in filter(self._is_pinned, due) if fits(placed) else ():
-            if fits([*placed, slot]):
-                placed.append(slot)
+        # An init job releases its capacity before the later programs start.
+        services = [slot for slot in due if not slot.rule.wait_exit]
+        jobs = [[slot] for slot in due if slot.rule.wait_exit and slot.rule.required]
+        stages = list(filter(fits, [[slot for slot in services if slot.rule.required], *jobs]))
+        for slot in filter(self._is_pinned, services):
+            if all(fits([*stage, slot]) for stage in stages):
+                stages = [[*stage, slot] for stage in stages]
             elif fits([slot]):
                 yield slot.namespec
 
