@@ -124,6 +124,19 @@ def test_change_that_was_sent_to_a_dead_master_is_made_by_the_next_one(
     cluster.check(*{*DIRECTORS} ^ {name}, down=master)
 
 
+def test_next_master_does_not_repeat_a_promotion_that_was_undone() -> None:
+    cluster = ChangingWorld(Topology.STAR)
+    master = cluster.master.host.address
+    promotion = cluster.begin(cluster.follower(), "promote", "omega")
+    cluster.pass_time(0.5)
+    assert cluster.change(master, "demote", "omega") == ""
+    cluster.pass_time(3.0)
+    cluster.hosts[master].lose_power()
+    cluster.pass_time(30.0)
+    assert cluster.outcome(promotion)
+    cluster.check(*DIRECTORS, down=master)
+
+
 @both
 def test_dead_director_is_replaced_and_returns_as_a_member(topology: Topology) -> None:
     cluster = ChangingWorld(topology)

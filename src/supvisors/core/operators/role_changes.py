@@ -23,12 +23,13 @@ _Done = Callable[[CallResult], None]
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """A change that was sent to the master that `vote` identifies."""
+    """A change that was sent, with the master and the list of directors of that moment."""
 
     request: Request
     done: _Done
     deadline_s: float
     vote: Vote | None
+    directors_stamp: int
 
 
 class RoleChanges:
@@ -85,7 +86,8 @@ class RoleChanges:
             each.done(CallResult("", "FAILED", text) if why else CallResult(""))
 
     def _send(self, request: Request, done: _Done, deadline_s: float) -> None:
-        waiting = _Waiting(request, done, deadline_s, self._coordinator.leadership.followed_vote)
+        vote = self._coordinator.leadership.followed_vote
+        waiting = _Waiting(request, done, deadline_s, vote, self._coordinator.directors.stamp)
 
         def responded(result: CallResult) -> None:
             # A master that failed before its response may have committed the change.
@@ -97,23 +99,21 @@ class RoleChanges:
         self._send_to_master(request, responded)
 
     def _is_lost(self, waiting: _Waiting) -> bool:
-        """Return whether another master has taken over, and its table lacks the change."""
+        """Return whether another master has taken over, with the same list of directors."""
         if waiting.vote == self._coordinator.leadership.followed_vote or not self._has_master():
             return False
-        return not self._has_new_role(waiting.request) and not self._changes.why_unfinished()
+        is_unchanged = waiting.directors_stamp == self._coordinator.directors.stamp
+        return is_unchanged and not self._changes.why_unfinished()
 
     def _has_master(self) -> bool:
         is_initialising = self._coordinator.system_state.state is SupvisorsState.INITIALIZATION
         return self._coordinator.table.is_current and not is_initialising
 
-    def _has_new_role(self, request: Request) -> bool:
-        is_director = request.names[0] in self._coordinator.directors.names
-        return is_director == (request.action == "promote")
-
     def _why_waiting(self, request: Request) -> str:
         """Return why a host's promotion or demotion is not complete, or '' if it is."""
         (name,) = request.names
-        if not self._has_new_role(request):
+        is_director = name in self._coordinator.directors.names
+        if is_director != (request.action == "promote"):
             return f"the master has not confirmed the new role of {name} within {TIMEOUT_S:.0f} s"
         if name == self._addresses.local.name:  # this agent is about to restart
             return ""
