@@ -272,11 +272,11 @@ def test_a_late_failure_reverts_all_replicas_and_a_removed_program(tmp_path: Pat
         (tmp_path / "web.v2.beta").touch()
         shop.run(*UPDATE, "4", status=1)
         starts = shop.starts()
-        assert starts[:3] == ["start web v2 alpha", "start web v2 beta", "start web v1 beta"]
-        assert [each.rsplit(" ", 1)[0] for each in sorted(starts[3:])] == [
-            "start web v1",
-            "start worker0 v1",
-        ]
+        assert starts[:2] == ["start web v2 alpha", "start web v2 beta"]
+        # The worker may return on a host that was not updated, while the replicas are reverted.
+        reverted = [each for each in starts[2:] if not each.startswith("start worker0 v1 ")]
+        assert reverted == ["start web v1 beta", "start web v1 alpha"]
+        assert len(starts) == 5
 
 
 def test_a_rolling_restart_ends_at_a_crash_within_the_healthy_time(tmp_path: Path) -> None:
