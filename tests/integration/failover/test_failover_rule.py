@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.supervision.fence_guard import send_signal
 from tests.support.cli.harness import run
 from tests.support.cli.init import init
 from tests.support.live.harness import LiveHost, wait_for
@@ -108,7 +109,7 @@ def test_running_group_comes_under_failover_with_two_commands(hosts: list[LiveHo
 
     first.wait_executed()
     for pid in (first.pid, *first.children()):
-        os.kill(pid, signal.SIGKILL)
+        send_signal(pid, signal.SIGKILL)  # the child that writes the state files may have exited
     first.wait_ended()
     home = wait_home(others)
     moved = pids(home)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+from contextlib import suppress
 
 import pytest
 
@@ -23,7 +24,8 @@ def test_programs_survive_a_sigterm_to_all_processes_of_their_host(scenario: Sce
     # The worst order: supervisord finds the programs' exits before it handles its own signal.
     os.kill(gamma.pid, signal.SIGSTOP)
     for pid in (*gamma.children(), gamma.pid):
-        os.kill(pid, signal.SIGTERM)
+        with suppress(ProcessLookupError):  # such as the child that writes the state files
+            os.kill(pid, signal.SIGTERM)
     scenario.wait(
         lambda: not scenario.running_on(WEB) + scenario.running_on("lab:logger"), "both exit"
     )

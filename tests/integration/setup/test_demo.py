@@ -11,6 +11,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 
@@ -105,7 +106,8 @@ def demos() -> Iterator[list[Demo]]:
     yield started
     for demo in started:
         for pid in demo.descendants():
-            os.kill(pid, signal.SIGKILL)
+            with suppress(ProcessLookupError):  # it may have exited with its parent
+                os.kill(pid, signal.SIGKILL)
         demo.process.wait()
         shutil.rmtree(demo.tmpdir)
 
