@@ -90,6 +90,15 @@ class Hosts:
     def status(self, name: str) -> Any:
         return self.by_name[name].rpc().supvisors.get_status()
 
+    def wait_operation(self) -> None:
+        """Wait until no host has a warning. `join` does not wait for the links to all hosts."""
+
+        def summaries() -> list[tuple[str, list[str]]]:
+            statuses = map(self.status, NAMES)
+            return [(each["supvisors"]["statename"], each["warnings"]) for each in statuses]
+
+        wait_for(lambda: summaries() == [("OPERATION", [])] * len(NAMES), lambda: str(summaries()))
+
     def states(self, name: str) -> list[str]:
         """Return the states of all hosts as one host sees them; none while its agent starts."""
         try:
@@ -122,8 +131,7 @@ def example_on(name: str) -> dict[str, list[str]]:
 def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hosts) -> None:
     hosts.form_cluster()
     hosts.wait_running({**example_on("alpha"), "mine:mine": list(NAMES)}, *NAMES)
-    status = hosts.status("gamma")
-    assert (status["supvisors"]["statename"], status["warnings"]) == ("OPERATION", [])
+    hosts.wait_operation()
     pid = hosts.by_name["alpha"].info("example:example_web")["pid"]
     assert Path(f"/proc/{pid}").stat().st_uid != 0
     own_pid = hosts.by_name["beta"].info("mine")["pid"]
