@@ -275,6 +275,8 @@ class Assembly:
         self._guard.wrap(self._probe_port.close, None)(reloads=not is_last)
         self._guard.wrap(wakeups.close, None)()
         self._tap.end()
+        if self._update is not None:
+            self._guard.wrap(self._update.comparison.close, None)()
         self._guard.wrap(self.runs.end, None)(is_last=is_last)
         self._guard.wrap(self._orphans.close, None)(is_last=is_last)
         self._guard.wrap(self._directory.close, None)(is_last=is_last)

@@ -7,7 +7,6 @@ reversal after a failure. The master follows it through `ProgramReport.update`.
 
 from __future__ import annotations
 
-import copy
 import hmac
 import json
 import secrets
@@ -23,6 +22,7 @@ from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import SLOW_STOP_S, UpdateStage
+from supvisors.plugin.file_comparison import FileComparison
 from supvisors.plugin.group_change import GroupChange
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_in
@@ -36,8 +36,6 @@ KILL_TIMEOUT_S: Final = 30
 COMMAND_SILENCE_S: Final = 5
 #: The trial of an interrupted update ends when the new processes have worked for this long.
 UNATTENDED_TRIAL_S: Final = 60
-#: While a warning depends on the files, they are parsed at most this often.
-COMPARE_PERIOD_S: Final = 2
 PROBLEM_LENGTH_MAX: Final = 800
 _DIGEST_LENGTH: Final = 16
 _KINDS: Final = ("removed", "changed", "added")
@@ -83,6 +81,7 @@ class GroupUpdate:
     def __init__(
         self, guard: Guard, supervisord: Any, soon: Callable[[], None], runs: RunControl
     ) -> None:
+        self.comparison = FileComparison(guard, supervisord)
         self._runs = runs
         self._tracker = runs.tracker
         self._guard = guard
@@ -97,8 +96,6 @@ class GroupUpdate:
         self._applied_digest = ""
         self._requested_s = 0.0
         self._unsettled_s = 0.0
-        self._next_comparison_s = 0.0
-        self._files_agree = False
         self._is_hooked = False
 
     # --- requests --------------------------------------------------------------------------
@@ -177,7 +174,7 @@ class GroupUpdate:
         update = self._update
         names = sorted({each.name for each in (*self._announced, *update.changes)})
         is_idle = not update.is_on_trial if self._state == "reverted" else not update.changes
-        if is_idle and self._agrees_with_files(names):
+        if is_idle and self.comparison.agrees(names):
             self._state = "finished"
             # `supervisorctl update` also ends the difference, but it loads the failed release.
             restored = (c.name for c in self._announced if c.old == self._loaded_config(c.name))
@@ -202,7 +199,7 @@ class GroupUpdate:
         agrees with the files until they are restored, so agreement does not end the comparisons.
         """
         names = sorted(self._runs.files.unfinished_groups)
-        if not names or self._agrees_with_files(names):
+        if not names or not self.comparison.differs(names):
             return None
         return Notice(
             "definitions_outdated",
@@ -234,7 +231,6 @@ class GroupUpdate:
             message = " ".join(message.split())[:PROBLEM_LENGTH_MAX]
             hint = "correct the configuration; run 'supvisors cluster check' for details"
             raise RPCError(Faults.CANT_REREAD, f"{message}. Hint: {hint}") from error
-        self._next_comparison_s = 0.0
         added, changed, removed = self._supervisord.diff_to_active()
         configs = {old.name: None for old in removed} | {new.name: new for new in changed + added}
         return [GroupChange(self._supervisord, self._runs, *each) for each in configs.items()]
@@ -251,29 +247,6 @@ class GroupUpdate:
         facts = [(each.name, each.kind, _canonical(each.new)) for each in changes]
         text = ascii([self._applied_digest, facts]).encode()
         return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
-
-    def _agrees_with_files(self, names: list[str]) -> bool:
-        """Return whether the files defined these groups as they run, at the latest comparison."""
-        began_s = time.monotonic()
-        if began_s < self._next_comparison_s:
-            return self._files_agree
-        self._files_agree = False
-        # Unlike a reread, parsing into a copy has no effect on supervisord.
-        options = copy.copy(self._supervisord.options)
-        options.environ_expansions = dict(options.environ_expansions)
-        options.configroot = copy.copy(options.configroot)
-        options.configroot.supervisord = copy.copy(options.configroot.supervisord)
-        try:
-            configs = options.read_config(options.configfile).process_group_configs
-        except ValueError:
-            return False
-        finally:
-            pause_s = 100 * (time.monotonic() - began_s)  # at most 1% of supervisord's time
-            self._next_comparison_s = began_s + max(pause_s, COMPARE_PERIOD_S)
-        self._supervisord.options.supvisors_sections = options.supvisors_sections
-        written = {each.name: each for each in configs}
-        self._files_agree = all(written.get(name) == self._loaded_config(name) for name in names)
-        return self._files_agree
 
     def _loaded_config(self, name: str) -> Any:
         group = self._supervisord.process_groups.get(name)
@@ -314,7 +287,6 @@ class GroupUpdate:
             return  # it is to be kept, or is itself a reversal
         self._state = "reverted"
         self._announced += failed.changes
-        self._files_agree = False
         output = failed.trial.last_output()
         touched = {hooks.group for hooks in failed.interrupted}
         self._begin(

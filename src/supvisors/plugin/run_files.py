@@ -9,8 +9,7 @@
   until they are replaced. The master may still count those as stopped by an operator.
 - `unfinished_groups.json` names the groups whose last `cluster update` has not succeeded.
 
-A forked child does the writing. A disk that hangs then cannot block supervisord, and supervisord
-stays free of threads. The child runs as the agent's user, who owns the directory.
+A `ChildProcess` does the writing. It runs as the agent's user, who owns the directory.
 """
 
 from __future__ import annotations
@@ -19,15 +18,15 @@ import contextlib
 import errno
 import json
 import os
-import signal
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, TypeVar
 
 from supvisors.domain.notice import Notice
 from supvisors.domain.runs import ACTIVE_PHASES, Instructions, ProgramReport
 from supvisors.files.reading import read_whole
+from supvisors.plugin.child_process import ChildProcess
 from supvisors.plugin.guard import Guard
 from supvisors.supervision.run_json import instructions_from_json, report_to_json, run_from_json
 
@@ -42,8 +41,6 @@ FILE_BYTES_MAX: Final = 16 * 1024 * 1024
 #: The least time between two background writes, and from a failed one to the next.
 WRITE_SPACING_S: Final = 0.5
 RETRY_S: Final = 5.0
-#: How long supervisord waits for one write while it starts or exits.
-WRITE_TIMEOUT_S: Final = 2.0
 
 _STOPS_AT_RISK: Final = (
     "autostart may start programs that an operator had stopped. Hint: stop those programs again"
@@ -69,7 +66,7 @@ class RunFiles:
         self._saved_stops: frozenset[str] | None = frozenset()
         self._saved_runs: Sequence[ProgramReport] = ()
         self._next_write_s = 0.0
-        self._writer_pid = 0
+        self._writer = ChildProcess(guard.wrap(self._note_result, None))
         self._writer_path = ""
 
     def open(self, options: Any, directory: str, uid: int) -> None:
@@ -83,8 +80,7 @@ class RunFiles:
         self._options = options
         self._directory = directory if os.path.isabs(directory) else ""
         self._uid = uid
-        if self._writer_pid:
-            options.pidhistory[self._writer_pid] = self
+        self._writer.attach(options)
 
     # --- reading ---------------------------------------------------------------------------
 
@@ -111,10 +107,10 @@ class RunFiles:
         """
         consequence = "the cluster may not learn how the last runs on this host ended"
         found = self._read(ENDED_RUNS, _parse_runs, consequence)
-        if not found or not self._wait():
+        if not found or not self._writer.wait():
             return []
         self._start_writer(ENDED_RUNS, None)
-        return found if self._wait() and not self.problem else []
+        return found if self._writer.wait() and not self.problem else []
 
     def _path(self, name: str) -> str:
         return self._directory and os.path.join(self._directory, f"{name}.json")
@@ -143,7 +139,7 @@ class RunFiles:
 
         Call this in every iteration of supervisord's loop.
         """
-        if stops is self._saved_stops or self._writer_pid or time.monotonic() < self._next_write_s:
+        if stops is self._saved_stops or self._writer.pid or time.monotonic() < self._next_write_s:
             return
         is_changed = stops != self._saved_stops
         self._saved_stops = stops
@@ -153,32 +149,26 @@ class RunFiles:
 
     def save_runs(self, runs: Sequence[ProgramReport]) -> None:
         """Save ended runs in the background, if they changed and no other write is in progress."""
-        if runs != self._saved_runs and not self._writer_pid:
+        if runs != self._saved_runs and not self._writer.pid:
             self._saved_runs = runs
             self._start_writer(ENDED_RUNS, [report_to_json(each) for each in runs] or None)
 
     def save_unfinished_groups(self) -> None:
         """Save `unfinished_groups` in the background, if they changed."""
-        is_free = not self._writer_pid and time.monotonic() >= self._next_write_s
+        is_free = not self._writer.pid and time.monotonic() >= self._next_write_s
         if is_free and self.unfinished_groups != self._saved_groups:
             self._saved_groups = self.unfinished_groups
             self._start_writer(UNFINISHED_GROUPS, sorted(self.unfinished_groups) or None)
 
     def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
         """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
-        if not self._wait():
+        if not self._writer.wait():
             return
         self._next_write_s = 0.0
         self.save_stops(stops)
-        if self._wait():
+        if self._writer.wait():
             self.save_runs(ended_runs)
-            self._wait()
-
-    def finish(self, _pid: int, status: int) -> None:
-        """Handle the exit of the child that writes the files. Supervisor calls this method."""
-        self._writer_pid = 0
-        code = os.WEXITSTATUS(status) if os.WIFEXITED(status) else errno.EINTR
-        self._guard.wrap(self._note_result, None)(code)
+            self._writer.wait()
 
     def _note_result(self, code: int) -> None:
         if not code:
@@ -204,47 +194,12 @@ class RunFiles:
             return
         self._writer_path = self._path(name)
         data = None if entries is None else json.dumps({"v": VERSION, name: entries}).encode()
-        try:
-            pid = os.fork()
-        except OSError as error:
-            self._note_result(error.errno or errno.EAGAIN)
-            return
-        if not pid:
-            self._write_as_child(data)
-        self._writer_pid = pid
-        self._options.pidhistory[pid] = self
+        self._writer.start(lambda: self._write_as_child(data))
 
-    def _write_as_child(self, data: bytes | None) -> NoReturn:
-        code = errno.EIO
-        try:
-            # A child that hangs must not keep supervisord's ports and pipes open.
-            signal.set_wakeup_fd(-1)
-            os.closerange(0, max(map(int, os.listdir("/proc/self/fd"))) + 1)
-            if self._uid != os.getuid() and self._options.drop_privileges(self._uid):
-                raise PermissionError(errno.EPERM, "cannot switch to the agent's user")
-            _replace_file(self._writer_path, data)
-            code = 0
-        except OSError as error:
-            code = error.errno or code
-        finally:
-            os._exit(code)
-
-    def _wait(self) -> bool:
-        """Wait for the child that writes the files; return False if it takes too long."""
-        deadline_s = time.monotonic() + WRITE_TIMEOUT_S
-        while self._writer_pid:
-            pid, status = os.waitpid(self._writer_pid, os.WNOHANG)
-            if pid:
-                del self._options.pidhistory[pid]
-                self.finish(pid, status)
-            elif time.monotonic() > deadline_s:
-                # Otherwise it could overwrite a file of the next supervisord.
-                os.kill(self._writer_pid, signal.SIGKILL)
-                self._note_result(errno.ETIMEDOUT)
-                return False
-            else:
-                time.sleep(0.002)
-        return True
+    def _write_as_child(self, data: bytes | None) -> None:
+        if self._uid != os.getuid() and self._options.drop_privileges(self._uid):
+            raise PermissionError(errno.EPERM, "cannot switch to the agent's user")
+        _replace_file(self._writer_path, data)
 
 
 def _replace_file(path: str, data: bytes | None) -> None:

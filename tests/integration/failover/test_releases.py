@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import groupby
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 import pytest
 
@@ -236,6 +237,55 @@ def test_an_update_without_changes_ends_a_failed_one_on_a_rebooted_host(tmp_path
         shop.wait_unfinished("alpha")
         shop.update()
         shop.wait_unfinished()
+
+
+def block_reader(fifo: Path) -> BinaryIO:
+    """Wait for a reader of a FIFO, and remove it. The reader hangs until the result is closed."""
+
+    def connect() -> int:
+        with suppress(OSError):
+            return os.open(fifo, os.O_WRONLY | os.O_NONBLOCK)
+        return 0
+
+    descriptor = wait_for(connect, "a comparison with the files")
+    fifo.unlink()
+    return os.fdopen(descriptor, "wb")
+
+
+def test_a_configuration_file_that_hangs_after_a_revert_does_not_block_supervisord(
+    tmp_path: Path,
+) -> None:
+    include = f"[include]\nfiles = {tmp_path}/*.remote"
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(web="broken", other=include)
+        shop.update(status=1)
+        fifo = tmp_path / "hung.remote"
+        os.mkfifo(fifo)
+        with block_reader(fifo):
+            shop.write(web="v1")
+            shop.run("restart", "shop")
+            shop.wait("start web v1 alpha")
+            shop.wait_warnings("update_reverted", 1)
+        shop.wait_warnings("update_reverted", 0)
+
+
+def test_a_comparison_that_began_before_a_revert_does_not_end_its_warning(tmp_path: Path) -> None:
+    include = f"[include]\nfiles = {tmp_path}/*.remote"
+    with open_shop(tmp_path, "web", count=1) as shop:
+        shop.write(web="broken")
+        shop.update(status=1)
+        fifo = tmp_path / "hung.remote"
+        os.mkfifo(fifo)
+        shop.write(web="v1", other=include)
+        with block_reader(fifo):
+            shop.write(web="broken", other=include)
+            shop.update(status=1)
+            os.mkfifo(fifo)
+        with block_reader(fifo) as writer:
+            shop.wait_warnings("update_reverted", 1)
+            shop.hosts.by_name["alpha"].stop()
+            with pytest.raises(BrokenPipeError):  # the reader does not outlive supervisord
+                os.write(writer.fileno(), b"\n")
 
 
 def test_a_reversal_needs_no_command_and_does_not_wait_for_a_busy_worker(tmp_path: Path) -> None:

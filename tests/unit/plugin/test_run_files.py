@@ -8,9 +8,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from supervisor.options import ServerOptions
 
 from supvisors.daemon.log import Log
 from supvisors.domain.runs import Instruction, Instructions
+from supvisors.plugin import run_files
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.run_files import RunFiles
 from supvisors.storage.saved_records import SavedRecords
@@ -28,7 +30,7 @@ def files_in(directory: object, logger: Any, uid: int = OWN) -> RunFiles:
     guard = Guard()
     guard.log_to(logger)
     files = RunFiles(guard)
-    files.open(None, str(directory), uid)
+    files.open(ServerOptions(), str(directory), uid)
     return files
 
 
@@ -39,6 +41,25 @@ def test_reads_the_instructions_that_the_agent_has_saved(tmp_path: Path, logger:
     wait_for((tmp_path / "instructions.json").exists)
     assert files_in(tmp_path, logger).instructions() == saved
     assert logger.getvalue() == b""
+
+
+def test_unfinished_groups_are_written_again_after_a_failure(
+    tmp_path: Path, logger: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(run_files, "RETRY_S", 0)
+    files = files_in(tmp_path / "state", logger)
+    files.unfinished_groups = frozenset({"shop"})
+    files.save_unfinished_groups()
+    files.close(frozenset(), ())
+    assert files.problem
+
+    (tmp_path / "state").mkdir()
+    files.save_unfinished_groups()
+    wait_for((tmp_path / "state/unfinished_groups.json").exists)
+    files.close(frozenset(), ())
+    successor = files_in(tmp_path / "state", logger)
+    successor.load_unfinished_groups()
+    assert successor.unfinished_groups == {"shop"}
 
 
 DAMAGED: dict[str, Any] = {
