@@ -102,6 +102,7 @@ def test_tail_follows_a_new_copy_from_its_first_line(hosts: LiveCluster, tmp_pat
     alpha, beta = hosts.by_name.values()
     out = tmp_path / "out"
     alpha.ctl("start", "shop:db")
+    alpha.wait_output("shop:db", "1000\n")
     wait_copies(hosts, "shop:db", ["alpha"])
     with running([*COMMAND, "tail", "-f", "-n", "9", "shop", "-c", beta.conf], out):
         wait_for(lambda: out.read_text().count("| err") == len(COPIES), out.read_text)

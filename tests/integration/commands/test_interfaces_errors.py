@@ -9,6 +9,7 @@ from typing import Final
 import pytest
 
 from tests.support.live.cluster import LiveCluster, now
+from tests.support.live.harness import wait_for
 from tests.support.live.interfaces import (
     Call,
     Interface,
@@ -34,6 +35,9 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     """
     with command_test_cluster(tmp_path_factory.mktemp("errors")) as hosts:
         hosts.start()
+        # An agent works before its startsecs are over, and its RUNNING would count as a change.
+        facts = hosts.by_name["beta"].rpc().supvisors.get_process_facts
+        wait_for(lambda: {each["statename"] for each in facts("supvisors")} == {"RUNNING"})
         wait_copies(hosts, "app:base", ["alpha"])
         assert hosts.by_name["beta"].rpc().supvisors.stop_process(IDLE, True)
         yield hosts

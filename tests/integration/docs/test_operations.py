@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import signal
 import sys
 from contextlib import ExitStack
 from pathlib import Path
@@ -242,6 +243,8 @@ def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> Non
         wait_copies(hosts, "shop:a_web", ["alpha"])
         hosts.by_name["beta"].rpc().supvisors.stop_process("shop:a_web", True)
         for name in names:
+            # The agent may still be saving files, and tar fails if one changes while it reads.
+            hosts.signal_agent(name, signal.SIGSTOP)
             status, output = run(tmp_path / name, "sh", "-c", backup.replace("-C /", "-C ."))
             assert status == 0, output
         hosts.kill_host(*names)

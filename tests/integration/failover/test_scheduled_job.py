@@ -46,7 +46,8 @@ def test_a_job_runs_once_although_the_master_dies_just_before(tmp_path: Path) ->
         wait_for(lambda: hosts.status(other)["jobs"][0]["ended_ms"] >= 1000 * due_s, hosts.logs)
         times_s = map(int, (tmp_path / "runs").read_text().split())
         assert sum(due_s <= each < due_s + 60 for each in times_s) == 1
-        assert hosts.status(other)["application_health"]["shop"] == "Degraded"
+        # The application is Down until web, which may have died with the master, runs again.
+        wait_for(lambda: hosts.status(other)["application_health"]["shop"] == "Degraded")
         assert_mentions(run("status", "-c", conf).stdout, "SCHEDULED JOB", "failed", "next run")
 
         (tmp_path / "repaired").touch()

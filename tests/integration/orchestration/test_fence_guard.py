@@ -88,7 +88,13 @@ def test_descendant_is_killed_although_the_leader_of_its_group_has_exited(stack:
     guarded = Guarded(stack, PERMIT_S)
     os.kill(guarded.guard.pid, signal.SIGSTOP)  # it must not see the leader
     shell = psutil.Process(guarded.start("bash", "-c", "set -m; true | sleep 600 & wait").pid)
-    wait_for(lambda: [each.name() for each in shell.children()] == ["sleep"], "only it is left")
+
+    def is_only_sleep_left() -> bool:
+        with suppress(psutil.NoSuchProcess):  # `true` has exited since it was listed
+            return [each.name() for each in shell.children()] == ["sleep"]
+        return False
+
+    wait_for(is_only_sleep_left, "only it is left")
     (child,) = shell.children()
     stack.callback(kill, child)
     os.kill(guarded.guard.pid, signal.SIGCONT)

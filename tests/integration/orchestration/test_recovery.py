@@ -61,6 +61,7 @@ def test_application_is_moved_off_a_host_that_is_shut_down(scenario: Scenario) -
 def test_expected_exit_is_a_failure_only_with_a_health_check(scenario: Scenario) -> None:
     scenario.start(Program(WEB, "gamma", within_s=60), Program("lab:batch", "gamma"))
     scenario.wait_running("lab:batch")
+    scenario.wait_running(WEB)
     scenario.wait_health(WEB, "READY")
 
     for namespec in ("lab:batch", WEB):

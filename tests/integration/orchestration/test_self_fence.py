@@ -118,6 +118,8 @@ def test_replacement_waits_for_a_child_that_has_left_the_process_group(
         scenario.hosts.signal_supervisord(host, signal.SIGKILL)
     scenario.wait_recorded("started", DB, 2)
     assert scenario.recorded("duplicate", DB) == []
+    if event == "dead supervisord":
+        scenario.wait(lambda: not scenario.hosts.by_name[host].processes(), "the agent exits too")
 
 
 @pytest.mark.parametrize("names", [("alpha",), ("alpha", "beta", "gamma")], ids=len)

@@ -148,7 +148,7 @@ def test_a_local_rules_file_is_never_ignored_silently(tmp_path: Path) -> None:
         preview = run(hosts, "alpha", "rules", "apply").stdout
         assert f"{files['alpha']} on alpha" in preview
         assert "including failover: station" in preview
-        assert str(files["alpha"]) in unapplied(hosts, "alpha")
+        wait_for(lambda: str(files["alpha"]) in unapplied(hosts, "alpha"), hosts.logs)
         assert [loading(hosts, name) for name in hosts.names] == [3, 3]
         files["alpha"].unlink()
         wait_for(lambda: not unapplied(hosts, "alpha"), hosts.logs)

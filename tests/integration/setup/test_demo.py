@@ -105,9 +105,10 @@ def demos() -> Iterator[list[Demo]]:
     started: list[Demo] = []
     yield started
     for demo in started:
-        for pid in demo.descendants():
-            with suppress(ProcessLookupError):  # it may have exited with its parent
-                os.kill(pid, signal.SIGKILL)
+        while pids := demo.descendants():  # a listed process can start another one
+            for pid in pids:
+                with suppress(ProcessLookupError):  # it may have exited with its parent
+                    os.kill(pid, signal.SIGKILL)
         demo.process.wait()
         shutil.rmtree(demo.tmpdir)
 

@@ -138,6 +138,10 @@ def test_example_application_fails_over_when_the_first_host_is_killed(hosts: Hos
 
     hosts.kill("alpha")
     hosts.wait_running({**example_on("beta"), "mine:mine": ["beta", "gamma"]}, "beta", "gamma")
+    facts = hosts.by_name["beta"].rpc().supvisors.get_process_facts
+    wait_for(  # RUNNING does not mean that it listens
+        lambda: ("beta", "READY") in [(f["address"], f["health"]) for f in facts(EXAMPLE[1])]
+    )
     assert "Hello from beta. This is visit 1." in hosts.page("beta")
     assert hosts.by_name["beta"].info("mine")["pid"] == own_pid
 
