@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import signal
 import sys
 from contextlib import ExitStack
 from pathlib import Path
@@ -224,6 +223,17 @@ def has_version_warning(hosts: LiveCluster, name: str) -> bool:
     return any("98.0" in each for each in hosts.status(name)["warnings"])
 
 
+def back_up(root: Path, command: str) -> None:
+    """Run `tar`, and repeat it as the guide says if a file has changed, which gives status 1."""
+
+    def is_complete() -> bool:
+        status, output = run(root, "sh", "-c", command)
+        assert status in (0, 1), output
+        return status == 0
+
+    wait_for(is_complete, "a complete archive")
+
+
 @pytest.mark.slow
 def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> None:
     (backup,) = re.findall(r"^\(umask .*\)$", TEXT, re.M)
@@ -243,10 +253,7 @@ def test_restored_cluster_keeps_its_keys_and_manual_stops(tmp_path: Path) -> Non
         wait_copies(hosts, "shop:a_web", ["alpha"])
         hosts.by_name["beta"].rpc().supvisors.stop_process("shop:a_web", True)
         for name in names:
-            # The agent may still be saving files, and tar fails if one changes while it reads.
-            hosts.signal_agent(name, signal.SIGSTOP)
-            status, output = run(tmp_path / name, "sh", "-c", backup.replace("-C /", "-C ."))
-            assert status == 0, output
+            back_up(tmp_path / name, backup.replace("-C /", "-C ."))
         hosts.kill_host(*names)
         for name in names:
             root = tmp_path / name

@@ -78,6 +78,10 @@ class Shop:
     def wait(self, line: str, count: int = 1) -> None:
         wait_for(lambda: self.journal(line.split()[0]).count(line) >= count, self.hosts.logs)
 
+    def wait_starts(self, count: int) -> None:
+        """Wait for `starts`. Without a readiness check, a command can return before the entry."""
+        wait_for(lambda: len(self.starts()) >= count, self.hosts.logs)
+
     def run(self, *words: str, status: int = 0) -> str:
         done = run(*words, "-c", self.hosts.by_name[self.hosts.names[-1]].conf)
         assert done.returncode == status, (done.stdout, done.stderr, self.journal())
@@ -127,17 +131,20 @@ def open_shop(
         shop.write(workers=1, other="", **dict.fromkeys(programs.split(), "v1"))
         hosts.start()
         shop.run("start", "shop")
+        shop.wait_starts(len(programs.split()) + (count - 1 if web == EACH else 0))
         yield shop
 
 
 def test_only_changed_programs_restart_and_the_standbys_come_last(tmp_path: Path) -> None:
     with open_shop(tmp_path, "db migrate web worker") as shop:
         shop.run("move", "shop", "gamma")
+        shop.wait("start worker0 v1 gamma")
         shop.write(web="v2", workers=2)
         output = shop.update()
         assert "gamma:\n  changed: shop\n  restarts: shop:web\n  new: shop:worker1\n" in output
         assert "alpha, beta:\n  changed: shop\n  new: shop:worker1\n" in output
         assert output.index("gamma: updated") < output.index("alpha: updated")
+        shop.wait_starts(2)
         started = {"start web v2 gamma", "start worker1 v1 gamma"}
         assert set(shop.journal()) == {"end web v1 gamma", *started}
         assert shop.hosts.by_name["gamma"].rpc().supervisor.reloadConfig() == [[[], [], []]]
@@ -149,6 +156,7 @@ def test_the_order_holds_in_an_update_and_in_a_shutdown(tmp_path: Path) -> None:
         stops = [f"{e} {name}" for name in ("worker0", "web", "db") for e in ("stopping", "end")]
         shop.write(db="v2", migrate="v2", web="v2", worker="v2")
         shop.update()
+        shop.wait_starts(4)
         events = [line.rsplit(" ", 2)[0] for line in shop.journal("start", "stopping", "end")]
         assert events[:6] == stops
         assert events.index("end migrate") < events.index("start web")
@@ -311,16 +319,19 @@ def test_an_update_is_completed_after_its_host_has_died_in_a_stop(tmp_path: Path
         shop.wait("start worker0 v1 beta")
         shop.wait_warnings("update_unfinished", 2)
         shop.update()
-        assert {"start web v2 beta", "start worker0 v2 beta"} <= set(shop.journal())
+        assert "start web v2 beta" in shop.journal()
+        shop.wait("start worker0 v2 beta")
         shop.wait_warnings("update_unfinished", 0)
 
 
 def test_a_late_failure_reverts_all_replicas_and_a_removed_program(tmp_path: Path) -> None:
     with open_shop(tmp_path, "web worker", "spread", EACH) as shop:
         shop.run("move", "shop:worker0", "alpha")
+        shop.wait("start worker0 v1 alpha")
         shop.write(web="v2", worker="")
         (tmp_path / "web.v2.beta").touch()
         shop.run(*UPDATE, "4", status=1)
+        shop.wait_starts(5)
         starts = shop.starts()
         assert starts[:2] == ["start web v2 alpha", "start web v2 beta"]
         # The worker may return on a host that was not updated, while the replicas are reverted.
@@ -355,10 +366,12 @@ def test_unmanaged_programs_keep_running_or_stay_stopped(tmp_path: Path) -> None
         shop.hosts.by_name["alpha"].ctl("start", "manual")
         shop.wait("start manual v1 alpha")
         shop.write(other=plain("broken"))
-        assert "restarts: manual:manual\n" in shop.update(status=1)
+        assert "restarts: manual:manual\n" in shop.run(*UPDATE, "2", status=1)
+        shop.wait_starts(2)
         assert shop.starts() == ["start manual broken alpha", "start manual v1 alpha"]
         shop.write(other=section("manual", "broken"))
-        assert "removed: off\n" in shop.update(status=1)
+        assert "removed: off\n" in shop.run(*UPDATE, "2", status=1)
+        shop.wait_starts(2)
         assert shop.starts() == ["start manual broken alpha", "start manual v1 alpha"]
 
 
@@ -375,6 +388,7 @@ def test_a_rolling_restart_ends_at_a_copy_that_exits_with_0(tmp_path: Path) -> N
     with open_shop(tmp_path, "db", count=2) as shop:
         shop.write(other=section("plain", "v1"))
         shop.update()
+        shop.wait_starts(2)
         shop.write()
         (tmp_path / "release").write_text("sleep 0.3")
         (tmp_path / "release").replace(tmp_path / "program")
